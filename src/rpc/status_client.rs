@@ -33,6 +33,8 @@ pub(crate) enum Query {
     Paused,
     Stopped,
     SequencerHealthy,
+    /// The result is the version of the program.
+    HealthStatus,
     SyncStatus,
     RollupConfig,
     SequencerActive,
@@ -57,6 +59,7 @@ impl Query {
             Query::Paused => "conductor_paused",
             Query::Stopped => "conductor_stopped",
             Query::SequencerHealthy => "conductor_sequencerHealthy",
+            Query::HealthStatus => "health_status",
             Query::SyncStatus => "optimism_syncStatus",
             Query::RollupConfig => "optimism_rollupConfig",
             Query::SequencerActive => "admin_sequencerActive",

@@ -169,6 +169,7 @@ pub(crate) struct ClassifiedServer {
     pub membership: MemberKind,
     pub role: RaftRole,
     pub conductor: ConductorState,
+    pub version: Option<String>,
     pub is_paused: Option<bool>,
     pub is_healthy: Option<bool>,
     pub is_sequencing: Option<bool>,

@@ -298,6 +298,7 @@ fn server_status(
         membership,
         role: role(view, server),
         conductor: view.conductor_state(server),
+        version: server.version.clone(),
         is_paused: server.is_paused(),
         is_healthy: server.is_healthy(),
         is_sequencing: server.is_sequencing(),

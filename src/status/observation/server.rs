@@ -43,6 +43,8 @@ pub(crate) struct ServerObservation {
     /// respond.
     pub raft_port: PortState,
     pub conductor: Result<ConductorObservation, NoResponse>,
+    /// The version that op-conductor reports, which can be any text.
+    pub version: Option<String>,
     pub proxy: ProxyState,
     pub op_node: Backend<OpNodeObservation>,
     /// The op-node's own address, if a local op-conductor or a members file names it.
@@ -92,6 +94,7 @@ impl ServerObservation {
             rpc,
             raft_port: PortState::Unknown,
             conductor: Err(NoResponse::NotQueried),
+            version: None,
             proxy: ProxyState::Unknown,
             op_node: Backend::NotVisible,
             op_node_rpc: None,

@@ -141,6 +141,8 @@ impl Connection {
 
         let request = CheckRequest {
             takeover: Takeover::Transfer,
+            // The observations must be fresh when the caller acts on them.
+            reads_versions: false,
             ..request
         };
         let observed = observe_clusters(

@@ -32,6 +32,8 @@ pub(crate) struct CheckRequest<'a> {
     pub deadline: Option<Instant>,
     /// Whether the problems of an advancing chain count at once, without a wait to see if they last.
     pub expects_problems: bool,
+    /// Whether the op-conductors are asked for their versions at the end.
+    pub reads_versions: bool,
     /// This is called after each sample but the last.
     pub on_progress: &'a (dyn Fn(&Awaited) + Sync),
 }
@@ -44,6 +46,7 @@ impl Default for CheckRequest<'_> {
             max_head_delay: Duration::from_secs(2),
             deadline: None,
             expects_problems: false,
+            reads_versions: true,
             on_progress: &|_| {},
         }
     }
@@ -106,6 +109,9 @@ pub(super) fn watch_status(
     };
     if request.takeover == Takeover::Transfer && request.deadline.is_none() {
         sampler.probe_leader_head(&mut observations, request.max_head_delay);
+    }
+    if request.reads_versions {
+        sampler.read_versions(&mut observations);
     }
     observations
 }

@@ -51,6 +51,7 @@ impl MockState {
             "conductor_clusterMembership" => Ok(self.members.iter().map(encode_member).collect()),
             "conductor_sequencerHealthy" => Ok(json!(!self.is_client_down[server])),
             "conductor_stopped" | "conductor_leaderOverridden" => Ok(json!(false)),
+            "health_status" => Ok(json!("v0.9.9")),
             "conductor_paused" => Ok(json!(self.is_paused[server])),
             "conductor_resume" => {
                 self.is_paused[server] = false;

@@ -36,6 +36,24 @@ pub(crate) enum TransferKind {
     RoundRobin,
 }
 
+/// A release of op-conductor whose behavior is simulated.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ConductorRelease {
+    V0_9_4,
+    V0_9_9,
+}
+
+impl ConductorRelease {
+    pub(crate) const ALL: [ConductorRelease; 2] = [Self::V0_9_4, Self::V0_9_9];
+
+    pub(crate) fn version(self) -> &'static str {
+        match self {
+            ConductorRelease::V0_9_4 => "v0.9.4",
+            ConductorRelease::V0_9_9 => "v0.9.9",
+        }
+    }
+}
+
 /// The three facts on which the control loop acts.
 #[derive(Debug, Clone, Copy, Default)]
 struct LoopState {
@@ -48,6 +66,7 @@ struct LoopState {
 #[derive(Debug, Clone)]
 pub(crate) struct Conductor {
     pub(crate) liveness: Liveness,
+    pub(crate) release: ConductorRelease,
     /// The index of the cluster whose state the server has. An empty server has none.
     pub(crate) cluster: Option<usize>,
     /// The last configuration that the server has received, if it was removed or has missed one.
@@ -90,6 +109,7 @@ impl Conductor {
     pub(super) fn new() -> Conductor {
         Conductor {
             liveness: Liveness::Down,
+            release: ConductorRelease::V0_9_4,
             cluster: None,
             stale_members: None,
             catches_up_at_ms: 0,
@@ -113,6 +133,7 @@ impl Conductor {
 
     pub(super) fn crash(&mut self) {
         *self = Conductor {
+            release: self.release,
             cluster: self.cluster,
             stale_members: self.stale_members.take(),
             catches_up_at_ms: self.catches_up_at_ms,
@@ -348,6 +369,7 @@ impl World {
             "conductor_paused" => json!(conductor.is_paused),
             "conductor_active" => json!(!conductor.is_paused),
             "conductor_stopped" => json!(false),
+            "health_status" => json!(conductor.release.version()),
             "conductor_sequencerHealthy" => json!(conductor.health == Health::Healthy),
             "conductor_leaderWithID" if conductor.has_override => {
                 json!({"id": "N/A (Leader overridden)", "addr": "N/A", "suffrage": 0})

@@ -27,7 +27,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 pub(crate) use chain::Block;
-pub(crate) use conductor::{Health, NODE_PROXY_METHODS, TransferKind};
+pub(crate) use conductor::{ConductorRelease, Health, NODE_PROXY_METHODS, TransferKind};
 use gateway::Hook;
 pub(crate) use gateway::{Call, Failure, Gateway, Interference};
 use jiff::Timestamp;

@@ -11,6 +11,7 @@ mod state_files;
 mod states;
 mod takeover;
 mod test_cluster;
+mod versions;
 
 use std::path::Path;
 

@@ -136,6 +136,7 @@ fn halted_cluster_is_only_read_and_its_resume_command_has_a_condition() {
         "conductor_sequencerHealthy",
         "conductor_stopped",
         "eth_getBlockByNumber",
+        "health_status",
         "optimism_outputAtBlock",
         "optimism_rollupConfig",
         "optimism_syncStatus",

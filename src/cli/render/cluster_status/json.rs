@@ -59,6 +59,7 @@ struct ServerJson<'a> {
     paused: Option<bool>,
     healthy: Option<bool>,
     sequencing: Option<bool>,
+    version: Option<&'a str>,
 }
 
 /// A condition that has failed.
@@ -141,6 +142,7 @@ fn server_json(server: &ClassifiedServer) -> ServerJson<'_> {
         paused: server.is_paused,
         healthy: server.is_healthy,
         sequencing: server.is_sequencing,
+        version: server.version.as_deref(),
     }
 }
 

@@ -18,6 +18,7 @@ use crate::status::cluster_view::ClusterView;
 use crate::status::notes::find_notes;
 use crate::status::observation::{Identity, NoResponse, Observations, ServerObservation};
 use crate::status::problem::{Age, Problem, ProblemCause};
+use crate::text::one_line;
 
 /// The number of problems that are listed below the table without `--verbose`.
 const MAX_LISTED_PROBLEMS: usize = 2;
@@ -234,6 +235,10 @@ fn server_table(servers: &[ClassifiedServer], verbosity: Verbosity) -> String {
         return String::new();
     }
     let mut header = vec!["SERVER", "ROLE", "CONDUCTOR", "HEALTHY", "SEQUENCING"];
+    let has_version = servers.iter().any(|server| server.version.is_some());
+    if has_version {
+        header.push("VERSION");
+    }
     if verbosity == Verbosity::Verbose {
         header.push("ADDRESS");
     }
@@ -256,6 +261,9 @@ fn server_table(servers: &[ClassifiedServer], verbosity: Verbosity) -> String {
             flag_cell(server.is_healthy).to_owned(),
             flag_cell(server.is_sequencing).to_owned(),
         ];
+        if has_version {
+            row.push(one_line(server.version.as_deref().unwrap_or(UNKNOWN)).to_string());
+        }
         if verbosity == Verbosity::Verbose {
             row.push(server.address.as_deref().unwrap_or("-").to_owned());
         }

@@ -8,6 +8,7 @@ mod diagnosis;
 mod loopback_address;
 mod quiet;
 mod requests;
+mod versions;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

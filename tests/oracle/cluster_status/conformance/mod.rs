@@ -19,7 +19,7 @@ use super::cluster::{LocalCluster, unsafe_head, unsafe_head_number, wait_for_blo
 use crate::common::command::run;
 use crate::common::simulated_cluster::Process::{self, Client, Conductor, Node};
 use crate::common::simulated_cluster::{
-    Block, Layout, Liveness, NodeFlags, SimulatedCluster, World,
+    Block, ConductorRelease, Layout, Liveness, NodeFlags, SimulatedCluster, World,
 };
 use crate::devnet::profile::Profile;
 use crate::devnet::{Devnet, SERVERS, TIMEOUT, rpc};
@@ -269,7 +269,8 @@ impl Pair {
                 ["--raft.heartbeat-timeout=1s", "--raft.lease-timeout=1s"].map(str::to_owned),
             );
             real.start_conductor(&host);
-            world.add_server(real.server_id(&host));
+            let server = world.add_server(real.server_id(&host));
+            world.servers[server].conductor.release = query_release(&real, server);
         }
         real.transfer_leadership(&real.devnet.host(0));
         world.form_cluster(&SERVERS);
@@ -569,6 +570,15 @@ impl Pair {
     fn heads(&self) -> [[Option<Value>; 2]; 3] {
         SERVERS.map(|server| self.urls(Node(server)).map(|url| rpc::unsafe_head(&url)))
     }
+}
+
+/// Returns the simulated release that has the version of a real op-conductor.
+fn query_release(real: &LocalCluster, server: usize) -> ConductorRelease {
+    let version = rpc::call(&real.devnet.conductor_url(server), "health_status").unwrap();
+    let mut releases = ConductorRelease::ALL.into_iter();
+    releases
+        .find(|release| version == release.version())
+        .unwrap_or_else(|| panic!("op-conductor {version} is not simulated"))
 }
 
 /// Returns whether the `simulated` value of `key` matches the `real` one, which may have more keys.

@@ -34,6 +34,7 @@ fn unknown_values_of_an_unreachable_server_are_null() {
     let expected = json!({
         "id": IDS[2], "address": "10.9.0.3:50050", "role": null, "suffrage": "voter",
         "managed": true, "runs": null, "paused": null, "healthy": null, "sequencing": null,
+        "version": null,
     });
     assert_eq!(cluster["servers"][2], expected);
     assert_eq!(cluster["problems"][0]["id"], "server_unreachable");

@@ -189,6 +189,9 @@ fn servers_with_only_an_open_raft_port_are_listed_with_the_tried_address() {
 fn readme_and_monitoring_guide_show_a_real_report() {
     let mut observations = healthy(&["n1", "n2", "n3"]);
     conductor(&mut observations.servers[2]).leader_id = None;
+    for server in &mut observations.servers {
+        server.version = Some("v0.9.4".to_owned());
+    }
     let text = text_of(observations);
     let guide = include_str!("../../../../../docs/guides/monitoring.md");
     assert!(guide.contains(&text), "{text}");
