@@ -133,6 +133,17 @@ impl<'a> ClusterView<'a> {
         self.leader.filter(|leader| leader.responds_as_leader())
     }
 
+    /// Returns the leader if it is unhealthy and not paused, and yet is seen neither to sequence nor
+    /// to pass leadership on.
+    pub(super) fn idle_unhealthy_leader(&self) -> Option<&'a ServerObservation> {
+        self.responding_leader().filter(|leader| {
+            self.observations.leader_changes == 0
+                && leader.is_paused() == Some(false)
+                && leader.is_healthy() == Some(false)
+                && leader.is_sequencing() != Some(true)
+        })
+    }
+
     /// Returns the leader if it belongs to another operator.
     pub(crate) fn unmanaged_leader(&self) -> Option<&'a ServerObservation> {
         self.leader.filter(|leader| leader.is_unmanaged)

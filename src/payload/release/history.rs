@@ -101,6 +101,9 @@ pub(crate) enum Feature {
     Demotion,
     /// A leader that removes itself keeps running Raft, so that it can be added again.
     LeaderRemoval,
+    /// A server reports itself as unhealthy until its first health check, although it acts as if it
+    /// were healthy. (optimism #24552)
+    UnhealthyUntilChecked,
 }
 
 impl Feature {
@@ -119,6 +122,7 @@ impl Feature {
             Feature::BuilderTransfer => const { ReleaseRange::since("v0.7.2") },
             Feature::Demotion => const { ReleaseRange::since("v0.9.3-rc.1") },
             Feature::LeaderRemoval => const { ReleaseRange::since("v0.9.4-rc.1") },
+            Feature::UnhealthyUntilChecked => const { ReleaseRange::since("v0.9.9-rc.1") },
         }
     }
 }

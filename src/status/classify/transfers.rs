@@ -5,11 +5,16 @@
 //! it chooses the next voter by id. If that one is down, op-conductor takes the failed transfer for
 //! a success and stops acting, while Raft keeps it the leader. See "Halts during a leadership
 //! transfer" in docs/reference/compatibility.md.
+//!
+//! Both halts need a failed health check. A server of a recent release also calls itself unhealthy
+//! before its first check, while it attempts no transfer. Its flag alone therefore proves neither.
 
 use super::ProblemList;
 use crate::status::cluster_status::BlockProduction;
 use crate::status::cluster_view::ClusterView;
-use crate::status::observation::{Backend, Identity, NoResponse, ServerObservation, TransferKind};
+use crate::status::observation::{
+    Backend, Identity, LogRelation, NoResponse, ServerObservation, TransferKind,
+};
 use crate::status::problem::{FailoverImpact, ProblemCause};
 
 /// Adds a problem if one of the two halts has happened. `problems` must have those of the servers.
@@ -22,32 +27,51 @@ pub(super) fn find(
         return;
     }
     if let Some(pair) = looping_pair(view)
+        && has_loop_begun(view, pair)
         && could_another_voter_sequence(view, pair, problems)
     {
         for server in pair {
             problems.add(ProblemCause::TransferLoop, server);
         }
-    } else if let Some(leader) = view.responding_leader()
-        && view.observations.leader_changes == 0
-        && leader.is_paused() == Some(false)
-        && is_unhealthy(leader)
-        && leader.is_sequencing() != Some(true)
+    } else if let Some(leader) = view.idle_unhealthy_leader()
+        && (!leader.may_await_first_health_check() || could_start_sequencer(leader, problems))
     {
         problems.add(ProblemCause::TransferStuck, leader);
     }
 }
 
+/// Returns whether the op-node of `leader` is seen to be ready to continue the Raft log. Before its
+/// first health check, op-conductor would then have started the sequencer.
+fn could_start_sequencer(leader: &ServerObservation, problems: &ProblemList) -> bool {
+    let log = leader.local.as_ref().and_then(|local| local.log);
+    let relation = log.and_then(|log| Some(log.comparison?.relation));
+    relation == Some(LogRelation::AtHead)
+        && leader.is_sequencing() == Some(false)
+        && problems
+            .causes_of(leader)
+            .all(|cause| cause.failover_impact() != FailoverImpact::CannotStart)
+}
+
+/// Returns whether the voters of `pair` are known to have failed a health check. op-conductor does
+/// not start without its op-node, so a server whose op-node is down has not just started.
+fn has_loop_begun(view: &ClusterView<'_>, pair: [&ServerObservation; 2]) -> bool {
+    view.observations.leader_changes > 0
+        || pair
+            .iter()
+            .all(|server| !server.may_await_first_health_check() || is_op_node_down(server))
+}
+
+fn is_op_node_down(server: &ServerObservation) -> bool {
+    matches!(
+        server.op_node,
+        Backend::Failed(NoResponse::Refused | NoResponse::BackendError)
+    )
+}
+
 /// Returns whether leadership loops between two voters whose op-nodes are down. That proves a halt
 /// even if no head is visible.
 pub(super) fn is_loop_without_op_nodes(view: &ClusterView<'_>) -> bool {
-    looping_pair(view).is_some_and(|pair| {
-        pair.iter().all(|server| {
-            matches!(
-                server.op_node,
-                Backend::Failed(NoResponse::Refused | NoResponse::BackendError)
-            )
-        })
-    })
+    looping_pair(view).is_some_and(|pair| pair.into_iter().all(is_op_node_down))
 }
 
 /// Returns whether a present fault makes the next transfer halt the chain, if the leader fails.

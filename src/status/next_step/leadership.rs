@@ -31,7 +31,13 @@ pub(super) fn restart_sequencing(view: &ClusterView<'_>, status: &ClusterStatus)
     else {
         return Vec::new();
     };
-    let mut actions = transfer_to_each(view, &standbys(view, status));
+    // This leader may be stuck in a transfer, and the halt may have made the followers unhealthy.
+    let targets = if view.idle_unhealthy_leader().is_some() {
+        successors(view, status)
+    } else {
+        standbys(view, status)
+    };
+    let mut actions = transfer_to_each(view, &targets);
     actions.extend(start_sequencer(view, leader));
     // The leader's own host shows more than the runbook does.
     if leader.local.is_some() {

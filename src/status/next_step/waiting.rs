@@ -1,8 +1,12 @@
 //! Recognizes routine work that looks like a fault, and that ends by itself.
 
+use std::slice;
+
 use super::Action;
+use crate::status::classify;
 use crate::status::cluster_view::ClusterView;
-use crate::status::observation::{Derivation, Observations};
+use crate::status::observation::{Derivation, Observations, ServerKey};
+use crate::status::problem::ProblemCause;
 
 /// A harmless explanation that the observations can neither prove nor rule out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -15,6 +19,8 @@ pub(crate) enum WaitReason {
     ReplicationBackoff,
     /// A nonvoter without state may be receiving its first snapshot.
     Joining,
+    /// A server may not have had its first health check, so that its log names no failed one.
+    FirstHealthCheck,
 }
 
 /// Returns why the operator should wait and check again before taking `action`, if at all.
@@ -33,8 +39,29 @@ pub(crate) fn reason_to_wait(observations: &Observations, action: &Action) -> Op
         {
             Some(WaitReason::OldHead)
         }
+        Action::TransferLeadership { leader: server, .. } => {
+            wait_for_health_check(observations, slice::from_ref(server))
+        }
+        Action::ReadConductorLog { servers, .. } | Action::RunStatusOn { servers } => {
+            wait_for_health_check(observations, servers)
+        }
         _ => None,
     }
+}
+
+/// Returns the reason to wait if the chain advances, and nothing but a health flag that may precede
+/// the first check is wrong with any of the servers `keys`.
+fn wait_for_health_check(observations: &Observations, keys: &[ServerKey]) -> Option<WaitReason> {
+    let problems = classify(observations).problems;
+    let may_have_just_started = keys.iter().all(|key| {
+        observations.find(key).is_some_and(|server| {
+            let mut own = problems.iter().filter(|problem| problem.affects(server));
+            server.may_await_first_health_check()
+                && own.all(|problem| problem.cause == ProblemCause::ServerUnhealthy)
+        })
+    });
+    let is_advancing = ClusterView::new(observations).is_advancing();
+    (is_advancing && may_have_just_started).then_some(WaitReason::FirstHealthCheck)
 }
 
 /// Returns whether the leader sequences while it rewinds, with a head that does not keep up.
@@ -75,6 +102,15 @@ mod tests {
         starting.assert_state(State::Halted, &["chain_halted"]);
         assert_eq!(reason(&starting), Some(WaitReason::OldHead));
         assert_eq!(reason(&starting.halted()), None);
+    }
+
+    #[test]
+    fn unhealthy_server_may_have_just_started_unless_its_release_rules_that_out() {
+        let cluster = Cluster::healthy().on_host("b").unhealthy(&["b"]);
+        assert_eq!(reason(&cluster), None);
+        let upgraded = cluster.version(Some("v0.9.9"));
+        assert_eq!(reason(&upgraded), Some(WaitReason::FirstHealthCheck));
+        assert_eq!(reason(&upgraded.halted()), None);
     }
 
     #[test]

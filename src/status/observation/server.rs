@@ -7,6 +7,7 @@ use super::chain::BlockRef;
 use super::key::ServerKey;
 use super::local::LocalServer;
 use crate::cluster::{LoopbackAddress, LoopbackListener};
+use crate::payload::{Feature, Release};
 use crate::raft::{Server, Suffrage};
 use crate::rpc::{NodeProgram, RpcAddress, SERVICE_UNAVAILABLE, TOO_MANY_REQUESTS};
 
@@ -169,6 +170,15 @@ impl ServerObservation {
     /// Returns the result of `conductor_sequencerHealthy`.
     pub(crate) fn is_healthy(&self) -> Option<bool> {
         self.response()?.is_healthy
+    }
+
+    /// Returns whether op-conductor may call itself unhealthy only because it has just started. Only
+    /// the version of a known release can rule that out.
+    pub(crate) fn may_await_first_health_check(&self) -> bool {
+        let mut releases = Release::all().iter();
+        let release = releases.find(|release| Some(release.name) == self.version.as_deref());
+        self.is_healthy() == Some(false)
+            && release.is_none_or(|release| release.has(Feature::UnhealthyUntilChecked))
     }
 
     /// Returns the result of `admin_sequencerActive`.

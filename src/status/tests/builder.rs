@@ -134,6 +134,7 @@ impl Cluster {
                 ..ConductorObservation::default()
             });
             server.client_sync = ClientSync::Current;
+            server.version = Some("v0.9.4".to_owned());
             observations.servers.push(server);
         }
         Cluster(observations)
@@ -327,6 +328,14 @@ impl Cluster {
     /// Makes op-conductors report that they are unhealthy.
     pub(crate) fn unhealthy(self, ids: &[&str]) -> Cluster {
         self.conductors(ids, |response| response.is_healthy = Some(false))
+    }
+
+    /// Sets the version that every op-conductor reports.
+    pub(crate) fn version(mut self, version: Option<&str>) -> Cluster {
+        for server in &mut self.0.servers {
+            server.version = version.map(str::to_owned);
+        }
+        self
     }
 
     /// Applies `conductor_overrideLeader`.

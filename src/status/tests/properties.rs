@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use super::builder::Cluster;
 use super::random_cluster::RandomClusters;
 use crate::host::{StartupStage, UnitActivity};
 use crate::raft::Suffrage;
@@ -53,6 +54,19 @@ fn state_is_never_reported_without_its_evidence() {
         states.insert(status.state);
     }
     assert_eq!(states, BTreeSet::from(State::ALL));
+}
+
+#[test]
+fn version_changes_neither_the_state_nor_the_fault_tolerance() {
+    let mut clusters = RandomClusters::new(SEED);
+    for _ in 0..CLUSTER_COUNT / 10 {
+        let cluster = Cluster(clusters.generate());
+        let [old, new, unknown] = [Some("v0.9.4"), Some("v0.9.9"), None].map(|version| {
+            let status = cluster.clone().version(version).status();
+            (status.state, status.fault_tolerance())
+        });
+        assert!(old == new && new == unknown, "{cluster:#?}");
+    }
 }
 
 #[test]

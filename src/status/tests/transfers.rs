@@ -1,9 +1,9 @@
 //! The halts that a transfer of leadership causes, and the faults that make one likely.
 
-use super::builder::{ALL, Cluster, check, ids, key, transfer_from_a_to};
+use super::builder::{ALL, Cluster, HEAD, check, ids, key, transfer_from_a_to};
 use crate::status::cluster_status::{OptionalCheck, State};
 use crate::status::next_step::{Action, Dependency};
-use crate::status::observation::{Backend, ChainProgress, NoResponse, TransferKind};
+use crate::status::observation::{Backend, ChainProgress, LogRelation, NoResponse, TransferKind};
 
 const FIVE: [&str; 5] = ["a", "b", "c", "d", "e"];
 
@@ -108,4 +108,56 @@ fn only_voter_is_restarted_once_its_op_node_is_back() {
     let cluster = Cluster::with_voters(&["a"]).halted().unhealthy(&["a"]);
     cluster.assert_confirmed_step(Action::RestartIdleLeader { server: key("a") });
     without_op_nodes(cluster, &["a"]).assert_step(check(&["a"], Dependency::OpNode));
+}
+
+#[test]
+fn flag_that_may_precede_the_first_health_check_proves_no_stuck_transfer() {
+    for version in [Some("v0.9.9"), Some("v0.0.1"), None] {
+        let cluster = Cluster::healthy()
+            .version(version)
+            .with_members_file()
+            .halted()
+            .unhealthy(&ALL);
+        cluster
+            .assert_state(
+                State::Halted,
+                &["leader_not_sequencing", "server_unhealthy", "chain_halted"],
+            )
+            .assert_confirmed_step(transfer_from_a_to("b"));
+
+        // A new op-conductor would start its sequencer on the last block of the log.
+        let on_host = cluster.on_host("a");
+        assert_eq!(on_host.status().problems[0].id(), "transfer_stuck");
+        let status = on_host
+            .log("a", Some(HEAD + 9), LogRelation::Ahead)
+            .status();
+        assert!(
+            status
+                .problems
+                .iter()
+                .all(|problem| problem.id() != "transfer_stuck")
+        );
+    }
+}
+
+#[test]
+fn flags_that_may_precede_the_first_health_check_prove_no_loop() {
+    let cluster = Cluster::healthy()
+        .with_members_file()
+        .halted()
+        .behind("a", 9)
+        .behind("b", 9)
+        .unhealthy(&ALL);
+    let upgraded = cluster.clone().version(Some("v0.9.9"));
+    for (cluster, is_loop) in [
+        (cluster, true),
+        (upgraded.clone(), false),
+        (upgraded.clone().rotating(), true),
+        (without_op_nodes(upgraded, &["a", "b"]), true),
+    ] {
+        assert_eq!(
+            cluster.status().problems[0].id() == "transfer_loop",
+            is_loop
+        );
+    }
 }

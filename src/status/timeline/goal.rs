@@ -31,9 +31,9 @@ pub(crate) struct Goal {
 
 /// The demand that a cluster is ready for the next step of a rollout.
 ///
-/// op-conductor calls its server healthy from its start until its first health check, and then
-/// until the head is older than the unsafe interval. A server that never catches up therefore looks
-/// healthy for a while, unless its op-node is visible.
+/// op-conductor calls its server healthy until the head is older than the unsafe interval, and most
+/// releases also do so before their first health check. A server that never catches up therefore
+/// looks healthy for a while, unless its op-node is visible.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Wait {
     /// The time from the start of the check within which the healthy period must begin.

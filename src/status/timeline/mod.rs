@@ -1,8 +1,8 @@
 //! All rules about time: what a series of samples shows, and when it is enough for a verdict.
 //!
 //! One sample proves little. A leadership transfer briefly shows no leader or two sequencers, a
-//! request can get lost, and an op-conductor that has just started calls itself healthy. The rules
-//! rest on the duration of a failover, which is 5 s:
+//! request can get lost, and the health flag of an op-conductor that has just started means nothing.
+//! The rules rest on the duration of a failover, which is 5 s:
 //!
 //! | The samples show | The verdict comes |
 //! |---|---|

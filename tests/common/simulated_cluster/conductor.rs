@@ -95,6 +95,8 @@ pub(crate) struct Conductor {
     pub(crate) is_builder_down: bool,
     /// The result of the latest health check. Before the first one, it is `Healthy`.
     pub(crate) health: Health,
+    /// Whether op-conductor has restarted, and not checked its health since.
+    pub(crate) awaits_first_check: bool,
     /// The time of the start, from which the health check's interval counts.
     pub(crate) started_at_ms: u64,
     /// Whether op-conductor believes that it has transferred the leadership that it still has.
@@ -123,6 +125,7 @@ impl Conductor {
             hides_errors: false,
             is_builder_down: false,
             health: Health::Healthy,
+            awaits_first_check: false,
             started_at_ms: 0,
             believes_transferred: false,
             believes_active: false,
@@ -131,9 +134,17 @@ impl Conductor {
         }
     }
 
+    /// Returns the result of `conductor_sequencerHealthy`. The control loop uses only `health`.
+    /// (SequencerHealthy)
+    pub(crate) fn reports_health(&self) -> bool {
+        let is_withheld = self.release == ConductorRelease::V0_9_9 && self.awaits_first_check;
+        self.health == Health::Healthy && !is_withheld
+    }
+
     pub(super) fn crash(&mut self) {
         *self = Conductor {
             release: self.release,
+            awaits_first_check: true,
             cluster: self.cluster,
             stale_members: self.stale_members.take(),
             catches_up_at_ms: self.catches_up_at_ms,
@@ -157,6 +168,7 @@ impl World {
         let uptime_ms = self.now_ms - self.servers[server].conductor.started_at_ms;
         if uptime_ms.is_multiple_of(self.health_interval_ms) {
             self.servers[server].conductor.health = self.check_health(server);
+            self.servers[server].conductor.awaits_first_check = false;
         }
         let is_raft_leader = self.is_raft_leader(server);
         self.servers[server].conductor.believes_transferred &= is_raft_leader;
@@ -226,6 +238,10 @@ impl World {
                 {
                     return Err("waiting for sequencing to become healthy by itself".into());
                 }
+                // The sequencer stays active if there is no target. (stopAndTransfer)
+                if self.lacks_transfer_target(server) {
+                    return Ok(());
+                }
                 let stop_result = self.stop_own_sequencer(server);
                 self.give_up_leadership(server)?;
                 stop_result
@@ -233,14 +249,25 @@ impl World {
         }
     }
 
+    /// Returns whether a server is the only voter, and knows that it cannot transfer leadership.
+    fn lacks_transfer_target(&self, server: usize) -> bool {
+        let conductor = &self.servers[server].conductor;
+        conductor.release == ConductorRelease::V0_9_9
+            && self.transfer_kind == TransferKind::RoundRobin
+            && self.clusters[conductor.cluster.unwrap()].voters().len() == 1
+    }
+
     /// Transfers leadership to a voter, whatever its health is. (transferLeader)
     fn give_up_leadership(&mut self, server: usize) -> Result<(), &'static str> {
+        if self.lacks_transfer_target(server) {
+            return Ok(());
+        }
         let cluster = self.servers[server].conductor.cluster.unwrap();
         match self.transfer_kind {
             TransferKind::LongestLog => self.transfer_leadership(server, None)?,
             TransferKind::RoundRobin => {
                 // After a timeout, Raft rejects the next attempt as "in progress". That counts as
-                // success, and so does the lack of another voter. (transferLeaderRoundRobin)
+                // success, and in v0.9.4 so does the lack of another voter. (transferLeaderRoundRobin)
                 let next = self.clusters[cluster].voters_from(server).get(1).copied();
                 if next.is_none() || self.transfer_leadership(server, next).is_err() {
                     self.servers[server].conductor.believes_transferred = true;
@@ -370,7 +397,7 @@ impl World {
             "conductor_active" => json!(!conductor.is_paused),
             "conductor_stopped" => json!(false),
             "health_status" => json!(conductor.release.version()),
-            "conductor_sequencerHealthy" => json!(conductor.health == Health::Healthy),
+            "conductor_sequencerHealthy" => json!(conductor.reports_health()),
             "conductor_leaderWithID" if conductor.has_override => {
                 json!({"id": "N/A (Leader overridden)", "addr": "N/A", "suffrage": 0})
             }

@@ -2,7 +2,7 @@
 
 use super::access::{Access, View};
 use super::truth::{best_server, lag_ms};
-use crate::common::simulated_cluster::{Health, Liveness, NodeFlags, Process, Server, World};
+use crate::common::simulated_cluster::{Liveness, NodeFlags, Process, Server, World};
 
 /// The age or lag beyond which a head is late. It covers two of the longest blocks, slow gossip, and
 /// the rounding of timestamps to seconds.
@@ -131,7 +131,7 @@ fn conductor_facts(world: &World, access: &Access, server: usize) -> Vec<Fact> {
         ),
         (
             Defect::UNHEALTHY,
-            conductor.health != Health::Healthy,
+            !conductor.reports_health(),
             cause_if(answers("conductor_sequencerHealthy")),
         ),
         (

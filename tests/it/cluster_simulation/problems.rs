@@ -142,7 +142,7 @@ fn is_true_of_server(
         }
         "conductor_paused" => conductor.is_paused,
         "leader_override" => conductor.has_override,
-        "server_unhealthy" => is_unhealthy,
+        "server_unhealthy" => !conductor.reports_health(),
         "proxy_disabled" => {
             !conductor.has_proxy || access.blocks(Process::Conductor(server), "optimism_syncStatus")
         }

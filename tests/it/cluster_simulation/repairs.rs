@@ -128,6 +128,7 @@ pub(super) fn without_hidden_faults(world: &World, access: &Access) -> World {
         if looks_sound(Process::Conductor(server)) {
             conductor.has_override = false;
             conductor.health = Health::Healthy;
+            conductor.awaits_first_check = false;
             repair_conductor(&mut seen, server);
             repair_raft_address(&mut seen, server);
             // A resume also makes op-conductor notice that its sequencer has stopped.

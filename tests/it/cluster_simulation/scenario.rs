@@ -5,7 +5,10 @@ use super::faults::{
 };
 use super::repairs::repair_host;
 use super::run::{Run, label};
-use crate::common::simulated_cluster::{Process, TICK_MS, TransferKind, World};
+use crate::common::SplitMix;
+use crate::common::simulated_cluster::{
+    ConductorRelease, FollowSource, Process, TICK_MS, TransferKind, World,
+};
 
 /// The time for which a crash loop goes on. It outlasts any run.
 const CRASH_LOOP_MS: u64 = 300_000;
@@ -274,6 +277,7 @@ fn vary_conductors(run: &mut Run, world: &mut World) {
     for server in &mut world.servers {
         server.conductor.started_at_ms = run.random.below(600) * TICK_MS;
     }
+    vary_releases(run, world);
     let interval = format!("health check every {} s", world.health_interval_ms / 1_000);
     run.log(format!(
         "{interval}, unsafe interval {} s, {:?} transfer, leader {:?}",
@@ -283,6 +287,35 @@ fn vary_conductors(run: &mut Run, world: &mut World) {
     ));
     run.note("variant", interval);
     run.note("transfer", world.transfer_kind);
+}
+
+/// Chooses the release of op-conductor, and whether the op-nodes have a follow source.
+fn vary_releases(run: &mut Run, world: &mut World) {
+    // A generator of its own keeps the faults of the regression seeds as they are.
+    let mut random = SplitMix(world.servers[0].conductor.started_at_ms);
+    let upgraded_count = match random.below(4) {
+        0 => 0,
+        1 => 1,
+        _ => world.servers.len(),
+    };
+    for server in world.servers.iter_mut().take(upgraded_count) {
+        server.conductor.release = ConductorRelease::V0_9_9;
+    }
+    let has_follow_source = random.one_in(3);
+    for server in &mut world.servers {
+        if has_follow_source && !server.node.is_kona {
+            server.node.follow_source = if random.one_in(3) {
+                FollowSource::NotReached
+            } else {
+                FollowSource::Reached
+            };
+        }
+    }
+    run.log(format!(
+        "{upgraded_count} servers run v0.9.9, follow source: {has_follow_source}"
+    ));
+    run.note("variant", format!("v0.9.9: {}", upgraded_count > 0));
+    run.note("variant", format!("follow source: {has_follow_source}"));
 }
 
 fn set_up_sequencer(run: &mut Run, world: &mut World) -> Setup {

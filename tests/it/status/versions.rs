@@ -1,4 +1,5 @@
-//! `status` shows the version of each op-conductor, which never changes the verdict.
+//! `status` shows the version of each op-conductor, which never changes the verdict, and knows
+//! what the health flag of each release proves.
 
 use serde_json::{Value, json};
 
@@ -43,4 +44,29 @@ fn version_that_is_unknown_or_unavailable_changes_nothing() {
             [expected, json!("v0.9.4"), json!("v0.9.4")]
         );
     }
+}
+
+#[test]
+fn server_before_its_first_health_check_is_not_stuck_in_a_transfer() {
+    let servers = TestCluster::start();
+    let mut state = servers.state();
+    let world = &mut state.world;
+    world.health_interval_ms = 3_600_000;
+    for server in world.indexes() {
+        world.servers[server].conductor.release = ConductorRelease::V0_9_9;
+        world.cut_power(server, 20);
+    }
+    for server in world.indexes() {
+        world.boot(server);
+    }
+    world.advance(15_000);
+    drop(state);
+
+    let cluster = status(&format!("{} --timeout 10s", servers.urls()));
+    assert_state(&cluster, "halted", 1);
+    let problems = cluster["problems"].as_array().unwrap().iter();
+    assert_eq!(
+        Vec::from_iter(problems.map(|problem| &problem["id"])),
+        ["leader_not_sequencing", "server_unhealthy", "chain_halted"]
+    );
 }

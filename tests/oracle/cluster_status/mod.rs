@@ -124,6 +124,15 @@ async fn simulated_cluster_imports_posted_blocks_like_the_real_programs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn simulated_cluster_restarts_like_the_real_programs() {
+    run_alone(
+        "simulated_cluster_restarts_like_the_real_programs",
+        conformance::startup::compare_restarted_programs,
+    )
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn monitoring_commands_of_the_guides_are_quiet_until_their_fault_occurs() {
     run_alone(
         "monitoring_commands_of_the_guides_are_quiet_until_their_fault_occurs",

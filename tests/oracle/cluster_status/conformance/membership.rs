@@ -212,7 +212,8 @@ impl Pair {
         let log = fs::read(devnet.log_path(&devnet.host(0), "op-conductor")).unwrap();
         String::from_utf8_lossy(&log)
             .lines()
-            .filter(|line| line.contains("failed to appendEntries") && line.contains(" s2 "))
+            // From v0.9.5, the peer is printed with the names of its fields, as in `ID:s2`.
+            .filter(|line| line.contains("failed to appendEntries") && line.contains("s2 "))
             .count()
     }
 

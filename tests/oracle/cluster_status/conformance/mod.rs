@@ -7,6 +7,7 @@
 mod blocked_transfer;
 mod membership;
 pub(super) mod standbys;
+pub(super) mod startup;
 
 use std::mem::discriminant;
 use std::thread::sleep;

@@ -68,7 +68,7 @@ pub(in crate::cluster_status) fn compare_op_reth() {
 }
 
 impl Pair {
-    fn start_chain(&mut self) {
+    pub(super) fn start_chain(&mut self) {
         self.wait_until_alike();
         self.apply(Event::Start(0));
         for server in SERVERS {
@@ -156,7 +156,7 @@ impl Pair {
             .map(|mut response| response["result"].take())
     }
 
-    fn sync_statuses(&self, server: usize) -> [Value; 2] {
+    pub(super) fn sync_statuses(&self, server: usize) -> [Value; 2] {
         self.send(Node(server), "optimism_syncStatus", [&json!([]); 2])
             .map(|mut response| response["result"].take())
     }

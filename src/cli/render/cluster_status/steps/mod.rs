@@ -30,6 +30,7 @@ pub(super) use unobserved::{for_unobserved_cluster, name_a_target, run_as_root};
 use super::commands;
 use crate::cli::render::actions::{ActionId, ConditionId, Instruction, RenderedStep};
 use crate::cli::render::server_lists::join_with_and;
+use crate::payload::Feature;
 use crate::status::clocks::find_suspect_clock;
 use crate::status::cluster_status::ClusterStatus;
 use crate::status::next_step::{
@@ -70,16 +71,23 @@ pub(super) fn render(
     rendered
 }
 
-fn describe_wait(reason: WaitReason) -> &'static str {
+fn describe_wait(reason: WaitReason) -> String {
     match reason {
         WaitReason::OldHead => {
             "Wait if the leader's op-node has just started, because it then reports an old head"
+                .to_owned()
         }
         WaitReason::ReplicationBackoff => {
             "Wait with `status --wait 1m` if op-conductor has just started, because the leader can \
              take 10 seconds to send it entries"
+                .to_owned()
         }
-        WaitReason::Joining => "Wait if `member add` is still running",
+        WaitReason::Joining => "Wait if `member add` is still running".to_owned(),
+        WaitReason::FirstHealthCheck => format!(
+            "Wait for one --healthcheck.interval if op-conductor has just started, because releases \
+             {} are unhealthy until their first health check",
+            Feature::UnhealthyUntilChecked.releases()
+        ),
     }
 }
 

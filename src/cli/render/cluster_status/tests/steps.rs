@@ -282,7 +282,9 @@ fn wrong_clock_of_the_leader_is_named_as_a_cause_of_unhealthy_servers() {
       gateway has set the time
     Quorum: 1 of 3 voters ready, but Raft has a leader. Fault tolerance: 0
 
-    Next step: run `op-conductor-init status` on the hosts of op-conductor-1 and
+    Next step: wait for one --healthcheck.interval if op-conductor has just started,
+    because releases from v0.9.9 are unhealthy until their first health check.
+    Otherwise, run `op-conductor-init status` on the hosts of op-conductor-1 and
     op-conductor-2, where more can be checked (the clock of op-conductor-0 seems to
     be 50s behind the others, which may be the cause).
     ");
