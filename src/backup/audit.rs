@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 
-use super::catalog::{Catalog, was_removed};
+use super::catalog::Catalog;
+use super::catalog_entry::was_removed;
 use super::error::Error;
 use super::names::{holds_live_state, sorted_entries};
 use super::open::Backup;

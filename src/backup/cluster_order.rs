@@ -12,7 +12,7 @@
 
 use std::cmp::Reverse;
 
-use super::catalog::CatalogEntry;
+use super::catalog_entry::CatalogEntry;
 use crate::payload::BlockRef;
 
 /// Returns whether the cluster of `backup` provably has later state than the cluster of `other`.

@@ -7,7 +7,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::catalog::{Catalog, CatalogEntry, ManifestStatus};
+use super::catalog::Catalog;
+use super::catalog_entry::{CatalogEntry, ManifestStatus};
 use crate::report::lossy_path;
 
 /// A server, or a whole directory, that has no recent backup.

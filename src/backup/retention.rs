@@ -23,7 +23,8 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::NO_PROGRESS;
-use super::catalog::{Catalog, CatalogEntry, ManifestStatus, was_removed};
+use super::catalog::Catalog;
+use super::catalog_entry::{CatalogEntry, ManifestStatus, was_removed};
 use super::chain::{ChainPosition, group_by_chain};
 use super::condition::Grade;
 use super::error::Error;

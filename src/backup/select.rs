@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 
-use super::catalog::{Catalog, CatalogEntry, ManifestStatus};
+use super::catalog::Catalog;
+use super::catalog_entry::{CatalogEntry, ManifestStatus};
 use super::cluster_order::is_of_later_cluster;
 use super::condition::{Corruption, Grade};
 use super::error::{Error, NoBackup};
