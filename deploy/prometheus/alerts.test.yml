@@ -233,20 +233,20 @@ tests:
   - name: new backups of one server keep the same block
     interval: 1m
     input_series:
-      - { series: 'op_conductor_init_latest_backup_timestamp_seconds{directory="/backups",server="frozen"}', values: 0x1500 90000x10 }
-      - { series: 'op_conductor_init_latest_backup_block_timestamp_seconds{directory="/backups",server="frozen"}', values: 0x1511 }
-      - { series: 'op_conductor_init_latest_backup_timestamp_seconds{directory="/backups",server="current"}', values: 0x1500 90000x10 }
-      - { series: 'op_conductor_init_latest_backup_block_timestamp_seconds{directory="/backups",server="current"}', values: 0x1500 89998x10 }
-      - { series: 'op_conductor_init_latest_backup_timestamp_seconds{directory="/backups",server="stopped"}', values: 0x1511 }
-      - { series: 'op_conductor_init_latest_backup_block_timestamp_seconds{directory="/backups",server="stopped"}', values: 0x1511 }
+      - { series: 'op_conductor_init_latest_backup_timestamp_seconds{directory="/backups",server="frozen"}', values: 0x1200 72000x400 }
+      - { series: 'op_conductor_init_latest_backup_block_timestamp_seconds{directory="/backups",server="frozen"}', values: 0x1601 }
+      - { series: 'op_conductor_init_latest_backup_timestamp_seconds{directory="/backups",server="current"}', values: 0x1200 72000x400 }
+      - { series: 'op_conductor_init_latest_backup_block_timestamp_seconds{directory="/backups",server="current"}', values: 0x1200 71998x400 }
+      - { series: 'op_conductor_init_latest_backup_timestamp_seconds{directory="/backups",server="stopped"}', values: 90x1601 }
+      - { series: 'op_conductor_init_latest_backup_block_timestamp_seconds{directory="/backups",server="stopped"}', values: 0x1601 }
     alert_rule_test:
-      - { alertname: OpConductorBackupDataTooOld, eval_time: 25h, exp_alerts: [] }
+      - { alertname: OpConductorBackupDataTooOld, eval_time: 26h1m, exp_alerts: [] }
       - alertname: OpConductorBackupDataTooOld
-        eval_time: 25h5m
+        eval_time: 26h11m
         exp_alerts:
           - exp_labels: { directory: /backups, server: frozen, severity: warning }
             exp_annotations:
-              summary: The latest block of frozen was more than a day old when it was backed up to /backups.
+              summary: The latest backup of frozen in /backups is recent, but its latest block is older than 26 hours.
               runbook: docs/guides/backup-restore.md#create-a-backup
 
   - name: the backups of one server stop, and another directory is empty
@@ -255,6 +255,7 @@ tests:
       - { series: 'op_conductor_init_backups{directory="/backups"}', values: 2x1570 }
       - { series: 'op_conductor_init_latest_backup_timestamp_seconds{directory="/backups",server="s1"}', values: 0x1440 86400x130 }
       - { series: 'op_conductor_init_latest_backup_timestamp_seconds{directory="/backups",server="s2"}', values: 0x1570 }
+      - { series: 'op_conductor_init_backup_missing{directory="/backups",server="s3"}', values: 1x1570 }
       - { series: 'op_conductor_init_backups{directory="/empty"}', values: 0x1570 }
     alert_rule_test:
       - { alertname: OpConductorBackupTooOld, eval_time: 26h, exp_alerts: [] }
@@ -271,6 +272,10 @@ tests:
           - exp_labels: { directory: /empty, severity: warning }
             exp_annotations:
               summary: There is no usable backup in /empty.
+              runbook: docs/guides/backup-restore.md#create-a-backup
+          - exp_labels: { directory: /backups, server: s3, severity: warning }
+            exp_annotations:
+              summary: There is no usable backup of s3 in /backups.
               runbook: docs/guides/backup-restore.md#create-a-backup
 
   - name: a backup is invalid, another is unreadable, and the verification stops

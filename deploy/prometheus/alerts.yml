@@ -182,24 +182,29 @@ groups:
           summary: The latest backup of {{ $labels.server }} in {{ $labels.directory }} is older than 26 hours.
           runbook: docs/guides/backup-restore.md#create-a-backup
 
-      # The age is measured at the time of the backup, so a job that has stopped fires only the previous alert.
+      # A job that has stopped fires only the previous alert. Together with the next one, the two alerts fire when
+      # `backups list --max-age 26h` fails. Remove this rule for a standby cluster, which produces no blocks.
       - alert: OpConductorBackupDataTooOld
         expr: |
-          op_conductor_init_latest_backup_timestamp_seconds
-            - op_conductor_init_latest_backup_block_timestamp_seconds > 24 * 60 * 60
+          time() - op_conductor_init_latest_backup_block_timestamp_seconds > 26 * 60 * 60
+            unless time() - op_conductor_init_latest_backup_timestamp_seconds > 26 * 60 * 60
+        # A block is a little older than its backup, so the block of a stopped job reaches the limit first.
+        for: 10m
         labels:
           severity: warning
         annotations:
-          summary: The latest block of {{ $labels.server }} was more than a day old when it was backed up to {{ $labels.directory }}.
+          summary: The latest backup of {{ $labels.server }} in {{ $labels.directory }} is recent, but its latest block is older than 26 hours.
           runbook: docs/guides/backup-restore.md#create-a-backup
 
       - alert: OpConductorBackupMissing
-        expr: op_conductor_init_backups unless ignoring (server) op_conductor_init_latest_backup_timestamp_seconds
+        expr: |
+          op_conductor_init_backups unless ignoring (server) op_conductor_init_latest_backup_timestamp_seconds
+          or op_conductor_init_backup_missing
         for: 1h
         labels:
           severity: warning
         annotations:
-          summary: There is no usable backup in {{ $labels.directory }}.
+          summary: There is no usable backup{{ with $labels.server }} of {{ . }}{{ end }} in {{ $labels.directory }}.
           runbook: docs/guides/backup-restore.md#create-a-backup
 
       - alert: OpConductorBackupMetricsMissing

@@ -9,8 +9,7 @@ use jiff::Timestamp;
 
 use crate::state::Node;
 
-/// The age above which a server's latest block is reported. deploy/prometheus/alerts.yml uses the
-/// same limit.
+/// The age above which a server's latest block is reported.
 const MAX_HEAD_AGE_SECS: u64 = 24 * 60 * 60;
 
 /// Whether the servers in a backup were receiving blocks.

@@ -1,5 +1,6 @@
-//! The catalog of a directory of backups: which backups exist, to which cluster each belongs, in
-//! which order they are, and which are valid. Every command that takes such a directory uses it.
+//! The catalog of a directory of backups: which backups exist, in which order they are, which
+//! clusters they belong to, and which is the latest. Every command that takes such a directory uses
+//! it, and it reads only the manifests.
 //!
 //! Backups are ordered by date, and not by their unsafe head, because a reorg or a recovery can
 //! move a chain back. A date can be wrong too, so the catalog also knows how far each backup has
@@ -8,14 +9,13 @@
 use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
 
-use jiff::Timestamp;
-
 use super::catalog_entry::{CatalogEntry, ManifestStatus, was_removed};
+use super::clusters::{Cluster, assign_clusters};
 use super::error::Error;
 use super::info::BackupInfo;
 use super::names::{find_backup_names, holds_live_state, time_from_name};
-use crate::cluster::have_common_member;
 use crate::raft::Configuration;
+use crate::state::{CheckLevel, Node, ServerDirs};
 
 /// The backups in one directory.
 #[derive(Debug)]
@@ -23,22 +23,6 @@ pub(crate) struct Catalog {
     pub(crate) directory: PathBuf,
     /// The backups, oldest first.
     pub(crate) entries: Vec<CatalogEntry>,
-}
-
-/// Identifies a cluster within one catalog.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) struct ClusterId(usize);
-
-/// The time of the latest backup of one server of one cluster.
-#[derive(Debug)]
-pub(crate) struct LatestBackupTime<'a> {
-    pub(crate) server_id: &'a str,
-    pub(crate) created: Timestamp,
-    /// The Unix time of the server's unsafe head, if the manifest records it.
-    pub(crate) head_timestamp: Option<u64>,
-    /// The address of the cluster's first member, if another cluster has a later backup of a
-    /// server with the same id.
-    pub(crate) other_cluster: Option<&'a str>,
 }
 
 /// Lists the backups in `directory`, oldest first, without verifying them.
@@ -56,7 +40,7 @@ impl Catalog {
     pub(crate) fn read(directory: &Path) -> Result<Catalog, Error> {
         let mut entries = Vec::new();
         for (name, naming) in find_backup_names(directory)? {
-            if let Some(entry) = CatalogEntry::read(directory, name, naming)
+            if let Some(entry) = CatalogEntry::read(directory.join(&name), name, naming)
                 && !was_removed(&entry.path)
             {
                 entries.push(entry);
@@ -70,12 +54,96 @@ impl Catalog {
         })
     }
 
-    /// Returns the latest backup that is not empty, whether or not it is valid.
-    pub(crate) fn latest(&self) -> Option<&CatalogEntry> {
-        self.entries
+    /// Returns the clusters that have a backup with state. That of the newest backup comes first.
+    pub(crate) fn clusters(&self) -> Vec<Cluster<'_>> {
+        Cluster::find_all(&self.entries)
+    }
+
+    /// Returns the latest backup that is neither empty nor retired, whether or not it is valid. If
+    /// all are empty, it is the latest of those.
+    ///
+    /// # Errors
+    /// Fails if the directory has several clusters, and the latest backup may be of a retired one.
+    pub(crate) fn latest(&self) -> Result<Option<&CatalogEntry>, Error> {
+        let clusters = self.rank_clusters(None, None)?;
+        let candidates = self.candidates(clusters.first(), None);
+        let with_state = candidates.iter().find(|entry| !entry.is_empty(None));
+        Ok(with_state.or(candidates.first()).copied())
+    }
+
+    /// Returns the clusters that have state of `only_server`, or of any server. The first is the one
+    /// to use: that of the state in `destination` if it has a backup, and otherwise that of the
+    /// latest backup.
+    ///
+    /// # Errors
+    /// Fails if the cluster of the latest backup is unknown, or is not known to have the latest state.
+    pub(super) fn rank_clusters(
+        &self,
+        only_server: Option<&str>,
+        destination: Option<&Path>,
+    ) -> Result<Vec<Cluster<'_>>, Error> {
+        let mut with_state: Vec<_> = self.entries.iter().rev().collect();
+        with_state.retain(|entry| entry.may_hold(only_server) && !entry.is_empty(only_server));
+        let mut ranked = Vec::new();
+        for cluster in self.clusters() {
+            let mut entries = with_state.iter();
+            if let Some(position) = entries.position(|entry| entry.cluster == Some(cluster.id)) {
+                ranked.push((position, cluster));
+            }
+        }
+        ranked.sort_by_key(|(position, _)| *position);
+        let (positions, mut clusters): (Vec<_>, Vec<_>) = ranked.into_iter().unzip();
+        if clusters.len() <= 1 {
+            return Ok(clusters);
+        }
+
+        let latest_names = positions
             .iter()
-            .rfind(|entry| !entry.is_empty(None))
-            .or(self.entries.last())
+            .map(|&position| with_state[position].info.name.clone());
+        if with_state[0].cluster.is_none() {
+            return Err(Error::SeveralClusters {
+                path: self.directory.clone(),
+                names: latest_names.collect(),
+            });
+        }
+        if let Some(members) = destination.and_then(read_members)
+            && let Some(own) = clusters
+                .iter()
+                .position(|cluster| cluster.shares_member_with(&members))
+        {
+            clusters.swap(0, own);
+        } else if !clusters[1..]
+            .iter()
+            .all(|other| clusters[0].is_later_than(other))
+        {
+            let addresses = clusters
+                .iter()
+                .map(|cluster| cluster.first_address().to_owned());
+            return Err(Error::AmbiguousCluster {
+                path: self.directory.clone(),
+                backups: latest_names.zip(addresses).collect(),
+            });
+        }
+        Ok(clusters)
+    }
+
+    /// Returns the backups that may be of `cluster` and hold `only_server`, in the order in which a
+    /// command prefers them: newest first, but the retired ones last.
+    pub(super) fn candidates(
+        &self,
+        cluster: Option<&Cluster<'_>>,
+        only_server: Option<&str>,
+    ) -> Vec<&CatalogEntry> {
+        let mut candidates: Vec<_> = self.entries.iter().rev().collect();
+        candidates.retain(|entry| entry.may_hold(only_server));
+        if let Some(cluster) = cluster {
+            // An empty backup does not show its cluster.
+            candidates.retain(|entry| {
+                entry.cluster.is_none_or(|id| id == cluster.id) || entry.is_empty(only_server)
+            });
+            candidates.sort_by_cached_key(|entry| cluster.is_retired_backup(entry));
+        }
+        candidates
     }
 
     /// Returns whether the directory has backups, and no server's directory beside them.
@@ -87,105 +155,17 @@ impl Catalog {
             .collect();
         Ok(!self.entries.is_empty() && !holds_live_state(&self.directory, &voter_ids)?)
     }
-
-    /// Returns the number of clusters that have a backup in the directory.
-    pub(crate) fn cluster_count(&self) -> usize {
-        let clusters: BTreeSet<_> = self
-            .entries
-            .iter()
-            .filter_map(|entry| entry.cluster)
-            .collect();
-        clusters.len()
-    }
-
-    /// Returns the time of the latest backup of each server of each cluster.
-    ///
-    /// Backups that are empty or have no reliable date are left out, because they would hide that
-    /// no useful backups are being created. So are servers that have been removed.
-    pub(crate) fn latest_times(&self) -> Vec<LatestBackupTime<'_>> {
-        let mut times = Vec::new();
-        let mut clusters_by_server: HashMap<&str, BTreeSet<ClusterId>> = HashMap::new();
-        for entry in self.entries.iter().rev() {
-            let (Some(created), Some(cluster)) = (entry.info.created, entry.cluster) else {
-                continue;
-            };
-            if entry.is_from_future || entry.manifest != ManifestStatus::Intact {
-                continue;
-            }
-            for server in &entry.servers {
-                let clusters = clusters_by_server.entry(&server.id).or_default();
-                if entry.empty_ids.contains(&server.id) || !clusters.insert(cluster) {
-                    continue;
-                }
-                if self.was_removed_after(entry, &server.id) {
-                    continue;
-                }
-                let other_cluster = if clusters.len() > 1 {
-                    entry.first_address()
-                } else {
-                    None
-                };
-                times.push(LatestBackupTime {
-                    server_id: &server.id,
-                    created,
-                    head_timestamp: entry.head_timestamps.get(&server.id).copied(),
-                    other_cluster,
-                });
-            }
-        }
-        times
-    }
-
-    /// Returns whether the latest backup of the cluster of `entry` no longer lists the server `id`. A
-    /// backup that is less advanced does not count, because its server may have missed an addition.
-    fn was_removed_after(&self, entry: &CatalogEntry, id: &str) -> bool {
-        let latest = self.entries.iter().rfind(|other| {
-            other.cluster == entry.cluster
-                && other.manifest == ManifestStatus::Intact
-                && !other.is_empty(None)
-                && other.advancement(None) >= entry.advancement(Some(id))
-        });
-        latest
-            .and_then(CatalogEntry::configuration)
-            .is_some_and(|members| members.servers.iter().all(|member| member.id != id))
-    }
 }
 
-/// Assigns backups to one cluster if their configurations have a common member, either directly or
-/// through other backups. A cluster thus keeps its identity while its members are replaced.
-fn assign_clusters(entries: &mut [CatalogEntry]) {
-    let mut distinct: Vec<(Configuration, ClusterId)> = Vec::new();
-    for latest in entries.iter().filter_map(CatalogEntry::configuration) {
-        if distinct
-            .iter()
-            .any(|(known, _)| known.servers == latest.servers)
-        {
-            continue;
-        }
-        let configuration = Configuration {
-            servers: latest.servers.clone(),
-        };
-        let related: BTreeSet<ClusterId> = distinct
-            .iter()
-            .filter(|(known, _)| have_common_member(known, &configuration))
-            .map(|(_, cluster)| *cluster)
-            .collect();
-        let merged = ClusterId(distinct.len());
-        for (_, cluster) in &mut distinct {
-            if related.contains(cluster) {
-                *cluster = merged;
-            }
-        }
-        distinct.push((configuration, merged));
-    }
-
-    for entry in entries {
-        let members = entry.configuration().map(|latest| &latest.servers);
-        entry.cluster = distinct
-            .iter()
-            .find(|(known, _)| Some(&known.servers) == members)
-            .map(|(_, cluster)| *cluster);
-    }
+/// Returns the members that the state in `directory` lists. Unreadable state is left to the safety
+/// checks of the caller.
+fn read_members(directory: &Path) -> Option<Configuration> {
+    let servers = ServerDirs::find(directory).ok()?;
+    let latest = servers
+        .dirs()
+        .iter()
+        .find_map(|dir| Node::load(dir, CheckLevel::Content).ok()?.members())?;
+    Some(Configuration::clone(&latest.configuration))
 }
 
 /// Marks the servers that have no log, or that have no block although another of their backups has
@@ -242,7 +222,8 @@ fn sort_entries(mut entries: Vec<CatalogEntry>) -> Vec<CatalogEntry> {
     // The latest is inserted first, so that equally advanced backups keep the order of their dates.
     for entry in from_future.into_iter().rev() {
         let predecessor = sorted.iter().rposition(|other| {
-            other.cluster == entry.cluster && other.advancement(None) < entry.advancement(None)
+            other.cluster == entry.cluster
+                && entry.advancement(None).is_ahead_of(other.advancement(None))
         });
         sorted.insert(predecessor.map_or(0, |position| position + 1), entry);
     }

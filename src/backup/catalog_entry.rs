@@ -7,17 +7,18 @@ use std::path::{Path, PathBuf};
 use jiff::SignedDuration;
 
 use super::SUMS_FILE;
-use super::catalog::ClusterId;
+use super::activity::head_timestamps;
+use super::advancement::{Advancement, most_advanced};
 use super::chain::ChainPosition;
 use super::condition::Condition;
 use super::error::Error;
 use super::info::BackupInfo;
-use super::manifest::{ConfigurationInfo, NodeEntry, NodeInfo};
+use super::manifest::{ConfigurationInfo, Manifest, NodeEntry, NodeInfo};
 use super::names::Naming;
 use super::open::Backup;
-use crate::cluster::{find_member_id, have_common_member};
+use crate::cluster::find_member_id;
 use crate::durable::{Presence, presence, utc_now};
-use crate::raft::{Configuration, Suffrage};
+use crate::raft::Suffrage;
 use crate::state::origin::has_backup_name;
 use crate::state::{CheckLevel, Node, ServerDirs};
 
@@ -31,7 +32,7 @@ pub(crate) struct CatalogEntry {
     pub(crate) info: BackupInfo,
     /// Whether the date is in the future, and therefore says nothing about the backup's age.
     pub(crate) is_from_future: bool,
-    /// The ids of the servers whose head is only a lower bound, according to the manifest.
+    /// The ids of the servers whose head is only a lower bound.
     pub(crate) unknown_head_ids: BTreeSet<String>,
     pub(super) naming: Naming,
     pub(super) manifest: ManifestStatus,
@@ -41,6 +42,7 @@ pub(crate) struct CatalogEntry {
     pub(super) servers: Vec<NodeEntry>,
     /// The ids of the servers that had lost their state when they were backed up.
     pub(super) empty_ids: BTreeSet<String>,
+    /// The Unix time of each server's unsafe head, if it is known.
     pub(super) head_timestamps: BTreeMap<String, u64>,
     condition: OnceCell<Condition>,
 }
@@ -55,21 +57,20 @@ pub(super) enum ManifestStatus {
     Unreadable,
 }
 
-/// How far the state of a server has advanced. The fields are compared in order.
-///
-/// A greater value does not prove that a state continues another one, because it may be on an
-/// abandoned branch. It therefore never overrules a plausible date.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Advancement {
-    pub(super) head_number: Option<u64>,
-    pub(super) last_term: u64,
-    last_index: Option<u64>,
-}
+/// Identifies a cluster within one catalog.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct ClusterId(pub(super) usize);
 
 impl CatalogEntry {
+    /// Describes a backup outside any catalog. Returns `None` if it cannot be opened.
+    pub(super) fn open(path: &Path) -> Option<CatalogEntry> {
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        CatalogEntry::read(path.to_owned(), name.into_owned(), Naming::Renamed)
+            .filter(|entry| entry.info.problem.is_none())
+    }
+
     /// Returns `None` if the entry turns out to be no backup.
-    pub(super) fn read(directory: &Path, name: String, naming: Naming) -> Option<CatalogEntry> {
-        let path = directory.join(&name);
+    pub(super) fn read(path: PathBuf, name: String, naming: Naming) -> Option<CatalogEntry> {
         let opened = Backup::open(&path);
         if naming == Naming::Renamed
             && opened
@@ -88,10 +89,10 @@ impl CatalogEntry {
             Ok(backup) => BackupInfo::from_backup(name, backup),
             Err(error) => BackupInfo::from_error(name, error),
         };
-        let servers = match &opened {
-            Ok(backup) if backup.has_checksums() => info.nodes.clone(),
-            Err(_) if !has_backup_name(&path) => Vec::new(),
-            _ => read_servers(&path, &info.nodes),
+        let summary = match &opened {
+            Ok(backup) if backup.has_checksums() => Summary::from_manifest(backup.manifest()),
+            Err(_) if !has_backup_name(&path) => Summary::default(),
+            _ => Summary::from_files(&path, &info.nodes),
         };
         let is_from_future = info
             .created
@@ -100,18 +101,13 @@ impl CatalogEntry {
             path,
             info,
             is_from_future,
-            unknown_head_ids: opened
-                .as_ref()
-                .map(|backup| backup.manifest().unknown_heads.clone())
-                .unwrap_or_default(),
+            unknown_head_ids: summary.unknown_head_ids,
             naming,
             manifest,
             cluster: None,
-            servers,
+            servers: summary.servers,
             empty_ids: BTreeSet::new(),
-            head_timestamps: opened
-                .map(|backup| backup.manifest().head_timestamps.clone())
-                .unwrap_or_default(),
+            head_timestamps: summary.head_timestamps,
             condition: OnceCell::new(),
         })
     }
@@ -146,6 +142,32 @@ impl CatalogEntry {
         }
     }
 
+    /// Returns the [`Self::chain_position`] of the most advanced server, or of `only_server`, unless
+    /// an I/O error hides it.
+    pub(super) fn leading_position(&self, only_server: Option<&str>) -> Option<ChainPosition> {
+        self.chain_position(&self.leading_server(only_server)?.id)
+            .ok()?
+    }
+
+    /// Returns the hash of the most advanced server's unsafe head.
+    pub(super) fn head_hash(&self) -> Option<&str> {
+        Some(&self.leading_server(None)?.info.unsafe_head.as_ref()?.hash)
+    }
+
+    /// Returns whether the backup holds `only_server`, or is too corrupt to rule that out.
+    pub(super) fn may_hold(&self, only_server: Option<&str>) -> bool {
+        let Some(id) = only_server else {
+            return true;
+        };
+        let listed_ids = self.info.nodes.iter().map(|node| node.id.as_str());
+        self.info.problem.is_some() || find_member_id(id, listed_ids).is_some()
+    }
+
+    /// Returns whether a manifest with valid checksums describes the servers.
+    pub(super) fn has_reliable_manifest(&self) -> bool {
+        self.manifest == ManifestStatus::Intact && !self.info.by_go_tool
+    }
+
     /// Returns whether a voter of the backup's cluster is known to be missing from the backup.
     pub(super) fn lacks_voter(&self) -> bool {
         self.voter_ids().any(|id| self.server(id).is_none())
@@ -177,25 +199,33 @@ impl CatalogEntry {
                 .all(|server| self.empty_ids.contains(&server.id))
     }
 
+    /// Returns the servers that are not known to have lost their state.
+    pub(super) fn servers_with_state(&self) -> impl Iterator<Item = &NodeEntry> {
+        self.servers
+            .iter()
+            .filter(|server| !self.empty_ids.contains(&server.id))
+    }
+
+    /// Returns the most advanced server, or `only_server`.
+    fn leading_server(&self, only_server: Option<&str>) -> Option<&NodeEntry> {
+        most_advanced(self.selected_servers(only_server), |server| {
+            self.advancement_of(server)
+        })
+    }
+
     /// Returns how far the most advanced server, or `only_server`, has advanced.
     pub(super) fn advancement(&self, only_server: Option<&str>) -> Advancement {
-        self.selected_servers(only_server)
-            .iter()
-            .map(|server| Advancement {
-                head_number: server.info.unsafe_head.as_ref().map(|head| head.number),
-                last_term: server.info.last_term,
-                last_index: server.info.highest_index(),
-            })
-            .max()
+        self.leading_server(only_server)
+            .map(|server| self.advancement_of(server))
             .unwrap_or_default()
     }
 
-    /// Returns the ids of the voters and nonvoters in the newest configuration.
-    pub(super) fn member_ids(&self) -> impl Iterator<Item = &str> {
-        self.configuration()
-            .into_iter()
-            .flat_map(|configuration| &configuration.servers)
-            .map(|server| server.id.as_str())
+    /// Returns how far one of the backup's servers has advanced.
+    pub(super) fn advancement_of(&self, server: &NodeEntry) -> Advancement {
+        if self.unknown_head_ids.contains(&server.id) {
+            return Advancement::with_unknown_head(&server.info);
+        }
+        Advancement::new(&server.info, self.head_timestamps.get(&server.id).copied())
     }
 
     /// Returns the ids of the voters in the newest configuration.
@@ -205,19 +235,6 @@ impl CatalogEntry {
             .flat_map(|configuration| &configuration.servers)
             .filter(|server| server.suffrage == Suffrage::Voter)
             .map(|server| server.id.as_str())
-    }
-
-    /// Returns whether the backup's cluster has a member in common with `members`.
-    pub(super) fn shares_member_with(&self, members: &Configuration) -> bool {
-        self.configuration().is_some_and(|latest| {
-            let servers = latest.servers.clone();
-            have_common_member(&Configuration { servers }, members)
-        })
-    }
-
-    /// Returns the address of the first member, by which messages name the cluster.
-    pub(super) fn first_address(&self) -> Option<&str> {
-        Some(&self.configuration()?.servers.first()?.address)
     }
 
     /// Returns the newest configuration among the servers.
@@ -246,25 +263,48 @@ pub(super) fn was_removed(path: &Path) -> bool {
     matches!(presence(path), Ok(Presence::Absent))
 }
 
-/// Describes the servers of a backup that has no manifest. Unreadable servers are left out, because
-/// verification reports them. `listed` are the servers that opening the backup has found.
-fn read_servers(path: &Path, listed: &[NodeEntry]) -> Vec<NodeEntry> {
-    let Ok(found) = ServerDirs::find(path) else {
-        return Vec::new();
-    };
-    let mut servers = Vec::new();
-    for dir in found.dirs() {
-        // The Go tool's backup of one server has no directory that is named after the server.
-        let id = match listed {
-            [only] if found.is_single_server() => only.id.as_str(),
-            _ => dir.id(),
-        };
-        if let Ok(node) = Node::read(dir.clone(), CheckLevel::Content, &mut |_| {}) {
-            servers.push(NodeEntry {
-                info: NodeInfo::from(&node),
-                ..NodeEntry::new(id)
-            });
+/// The servers of a backup, and what is known about their heads.
+#[derive(Default)]
+struct Summary {
+    servers: Vec<NodeEntry>,
+    unknown_head_ids: BTreeSet<String>,
+    head_timestamps: BTreeMap<String, u64>,
+}
+
+impl Summary {
+    fn from_manifest(manifest: &Manifest) -> Summary {
+        Summary {
+            servers: manifest.nodes.clone(),
+            unknown_head_ids: manifest.unknown_heads.clone(),
+            head_timestamps: manifest.head_timestamps.clone(),
         }
     }
-    servers
+
+    /// Reads the servers of a backup that has no manifest. Unreadable servers are left out, because
+    /// verification reports them. `listed` are the servers that opening the backup has found.
+    fn from_files(path: &Path, listed: &[NodeEntry]) -> Summary {
+        let mut summary = Summary::default();
+        let Ok(found) = ServerDirs::find(path) else {
+            return summary;
+        };
+        for dir in found.dirs() {
+            // The Go tool's backup of one server has no directory that is named after the server.
+            let dir = match listed {
+                [only] if found.is_single_server() => dir.clone().with_id(&only.id),
+                _ => dir.clone(),
+            };
+            let Ok(node) = Node::read(dir, CheckLevel::Content, &mut |_| {}) else {
+                continue;
+            };
+            summary.servers.push(NodeEntry {
+                info: NodeInfo::from(&node),
+                ..NodeEntry::new(&node.id)
+            });
+            if node.has_unknown_head() {
+                summary.unknown_head_ids.insert(node.id.clone());
+            }
+            summary.head_timestamps.extend(head_timestamps(&[node]));
+        }
+        summary
+    }
 }

@@ -28,7 +28,6 @@ use super::catalog_entry::{CatalogEntry, ManifestStatus, was_removed};
 use super::chain::{ChainPosition, group_by_chain};
 use super::condition::Grade;
 use super::error::Error;
-use super::manifest::NodeEntry;
 use super::names::Naming;
 use crate::durable::{self, AtomicCreate};
 use crate::report::{Progress, with_sources};
@@ -447,7 +446,7 @@ fn keep_most_advanced(decisions: &mut [Decision<'_>]) -> Result<(), Error> {
     for (position, &Decision { entry, .. }) in decisions.iter().enumerate() {
         for server in &entry.servers {
             positions_by_server
-                .entry((entry.cluster, server.id.as_str(), own_address(server)))
+                .entry((entry.cluster, server.id.as_str(), server.own_address()))
                 .or_default()
                 .push(position);
         }
@@ -464,7 +463,7 @@ fn keep_most_advanced(decisions: &mut [Decision<'_>]) -> Result<(), Error> {
         }
         positions.sort_by_cached_key(|&position| {
             (
-                decisions[position].entry.advancement(Some(id)),
+                decisions[position].entry.advancement(Some(id)).height(),
                 is_kept[position],
             )
         });
@@ -521,14 +520,7 @@ fn server_set(entry: &CatalogEntry) -> ServerSet {
         .iter()
         .map(|node| ServerIdentity {
             id: node.id.clone(),
-            address: own_address(node),
+            address: node.own_address().map(str::to_owned),
         })
         .collect()
-}
-
-/// Returns the address that a server has in its own latest configuration.
-fn own_address(node: &NodeEntry) -> Option<String> {
-    let members = &node.info.configuration.as_ref()?.servers;
-    let member = members.iter().find(|member| member.id == node.id)?;
-    Some(member.address.clone())
 }

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::{Error, has_record, open_backup};
-use crate::backup::{self, Selection, SkippedBackup, Verification};
+use crate::backup::{self, Catalog, SkipCause, SkippedBackup, Verification};
 
 /// The result of [`choose_backup`].
 #[derive(Debug)]
@@ -17,6 +17,11 @@ pub(crate) struct BackupChoice {
 #[derive(Debug)]
 pub(crate) enum LatestBackup {
     Restorable(PathBuf),
+    /// Another backup has later blocks, so only the operator can decide to discard them.
+    Outdated {
+        latest: PathBuf,
+        ahead: SkippedBackup,
+    },
     /// Each host made a backup of its own server, at a different moment. These must not be restored
     /// together, because the older ones could elect a leader without the newest blocks.
     SplitByServer {
@@ -41,25 +46,39 @@ pub(crate) fn choose_backup(
         });
     }
 
-    let Selection {
-        mut backups,
-        skipped,
-    } = backup::select(
-        path,
-        server_id,
-        Some(destination),
-        Verification::DuringSelection,
-    )?;
-    let latest = if backups.len() == 1 {
-        LatestBackup::Restorable(backups.remove(0))
-    } else {
-        // The complete backup is only a suggestion, so an error must not replace the refusal.
-        let complete = backups
-            .first()
-            .and_then(|latest| backup::select_complete(path, latest).ok()?);
-        LatestBackup::SplitByServer { backups, complete }
+    let catalog = Catalog::read(path)?;
+    let verification = Verification::DuringSelection;
+    let selection = backup::select(&catalog, server_id, Some(destination), verification)?;
+    let latest = match (
+        &selection.backups[..],
+        selection.skipped_with_later_blocks(),
+    ) {
+        ([only], None) => LatestBackup::Restorable(only.clone()),
+        ([only], Some(ahead)) => LatestBackup::Outdated {
+            latest: only.clone(),
+            ahead: ahead.clone(),
+        },
+        (backups, ahead) => LatestBackup::SplitByServer {
+            // A recovery from the named backups must see the later blocks too.
+            backups: backups
+                .iter()
+                .chain(
+                    ahead
+                        .filter(|ahead| ahead.cause == SkipCause::EarlierDate)
+                        .map(|ahead| &ahead.backup),
+                )
+                .cloned()
+                .collect(),
+            // The complete backup is only a suggestion, so an error must not replace the refusal.
+            complete: backups
+                .first()
+                .and_then(|latest| backup::select_complete(&catalog, latest).ok()?),
+        },
     };
-    Ok(BackupChoice { latest, skipped })
+    Ok(BackupChoice {
+        latest,
+        skipped: selection.skipped,
+    })
 }
 
 /// Returns the choice of [`choose_backup`] from a directory of backups, provided that the chosen
@@ -72,8 +91,17 @@ pub(crate) fn choose_unverified(
     if !is_directory_of_backups(path).ok()? {
         return None;
     }
-    let selection =
-        backup::select(path, server_id, Some(destination), Verification::ByCaller).ok()?;
+    let catalog = Catalog::read(path).ok()?;
+    let selection = backup::select(
+        &catalog,
+        server_id,
+        Some(destination),
+        Verification::Deferred,
+    )
+    .ok()?;
+    if selection.skipped_with_later_blocks().is_some() {
+        return None;
+    }
     let [backup] = selection.backups.try_into().ok()?;
     Some((backup, selection.skipped))
 }

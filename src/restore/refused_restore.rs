@@ -6,10 +6,9 @@ use std::slice;
 use super::rewrite_members::NewNames;
 use super::safety_checks::check_kept_addresses;
 use super::{PreparedRestore, Rename, RestorePlan};
-use crate::backup::{self, Backup, Verification};
+use crate::backup::{self, Catalog, Verification};
 use crate::durable::parent;
 use crate::payload::Fate;
-use crate::raft::Configuration;
 use crate::report::FindingId;
 use crate::state;
 use crate::verify::{Report, Sequencing, verify_all};
@@ -121,8 +120,9 @@ fn is_healthy(report: &Report) -> bool {
 /// other servers in the same directory are included.
 fn choose_backups_to_recover(plan: &RestorePlan) -> RestartMethod {
     if plan.is_refused_by(FindingId::RestoreSingleServer)
+        && let Ok(catalog) = Catalog::read(parent(&plan.backup))
         && let Ok(selection) = backup::select(
-            parent(&plan.backup),
+            &catalog,
             None,
             Some(&plan.backup),
             Verification::DuringSelection,
@@ -142,16 +142,7 @@ pub(crate) fn new_addresses_by_id(
     backups: &[impl AsRef<Path>],
     rename: &Rename,
 ) -> Option<Vec<(String, String)>> {
-    let mut servers = Vec::new();
-    for path in backups {
-        servers.extend_from_slice(&Backup::open(path.as_ref()).ok()?.manifest().nodes);
-    }
-    let most_advanced = servers
-        .into_iter()
-        .max_by_key(|server| (server.info.last_term, server.info.highest_index()))?;
-    let members = Configuration {
-        servers: most_advanced.info.configuration?.servers,
-    };
+    let members = backup::latest_members(backups)?;
     if !rename.servers.is_empty()
         || rename.validate(slice::from_ref(&members)).is_err()
         || check_kept_addresses(&members, rename).is_some()

@@ -13,6 +13,7 @@ use crate::common::promtool::{assert_metrics_serve_alert_group, assert_promtool_
 use crate::common::state::create_test_cluster;
 use crate::common::temp_dir;
 use crate::docs_links::link_resolves;
+use crate::fixtures::cluster::Cluster;
 
 fn backup_metrics(backups: &Path) -> String {
     run(&[
@@ -88,6 +89,7 @@ fn example_alert_fires_before_a_disk_is_too_slow_for_a_commit() {
 fn backup_metrics_are_valid_for_any_directory_name() {
     let dir = temp_dir();
     let state = create_test_cluster(dir.path());
+    fs::remove_dir_all(state.join("c")).unwrap();
     let backups = dir.path().join("a\"b\\c\n\u{1b}##[d]");
     fs::rename(
         back_up(&state, &dir.path().join("backups"), &[])
@@ -97,6 +99,10 @@ fn backup_metrics_are_valid_for_any_directory_name() {
     )
     .unwrap();
 
+    // One metric appears only for a member whose backups are all empty.
+    let wiped = Cluster::new();
+    wiped.empty_server("c", 0);
+    back_up(wiped.path(), &backups, &[]);
     assert_metrics_serve_alert_group(&backup_metrics(&backups), "op-conductor-backups");
     let metrics = run(&[
         "backups",

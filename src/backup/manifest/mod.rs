@@ -199,6 +199,13 @@ impl NodeEntry {
             info: NodeInfo::default(),
         }
     }
+
+    /// Returns the address that the server has in its own latest configuration.
+    pub(super) fn own_address(&self) -> Option<&str> {
+        let members = &self.info.configuration.as_ref()?.servers;
+        let member = members.iter().find(|member| member.id == self.id)?;
+        Some(&member.address)
+    }
 }
 
 impl DirectoryEntry {

@@ -32,19 +32,6 @@ pub(crate) struct StateSource {
 }
 
 impl StateSource {
-    /// Opens `path`, and lets `restore` copy any kind of backup to a temporary directory. Other paths
-    /// are not checked.
-    #[cfg(feature = "gate")]
-    pub(crate) fn open(
-        path: &Path,
-        restore: impl Fn(&Path) -> Result<TempDir, Failure>,
-    ) -> Result<StateSource, Failure> {
-        let backup = find_backup(path);
-        let mut source = StateSource::new(path, backup.as_deref());
-        source.unpacked = backup.as_deref().map(restore).transpose()?;
-        Ok(source)
-    }
-
     /// Returns the source for `path`, which stands for `backup` if there is one.
     fn new(path: &Path, backup: Option<&Path>) -> StateSource {
         let display_path = backup.unwrap_or(path).to_owned();
@@ -60,9 +47,16 @@ impl StateSource {
     ///
     /// # Errors
     /// Fails if the archive is corrupt. An older backup is not tried, because that would hide the
-    /// problem.
-    pub(crate) fn open_unpacking_archive(path: &Path) -> Result<StateSource, Failure> {
-        StateSource::open_backup(path, find_backup(path))
+    /// problem. Also fails if the latest backup in a directory may be of a retired cluster.
+    fn open_unpacking_archive(path: &Path) -> Result<StateSource, Failure> {
+        let backup = match read_backup_dir(path) {
+            Some(catalog) => {
+                let latest = catalog.latest().map_err(state_dir_failure)?;
+                latest.map(|entry| entry.path.clone())
+            }
+            None => is_archive(path).then(|| path.to_owned()),
+        };
+        StateSource::open_backup(path, backup)
     }
 
     /// Opens `path`, which stands for `backup` if there is one, and unpacks only an archive.
@@ -76,10 +70,10 @@ impl StateSource {
         Ok(source)
     }
 
-    /// Opens `path` like [`Self::open_unpacking_archive`]. If that is a directory in which the
-    /// members have different latest backups, this opens each of those instead, newest first.
+    /// Opens `path` like [`Self::open_unpacking_archive`]. For a directory of backups, this opens
+    /// the latest backup of each member instead, newest first.
     pub(crate) fn open_each_host(path: &Path) -> Result<Vec<StateSource>, Failure> {
-        let Some(catalog) = read_backup_dir(path).filter(backup::needs_member_selection) else {
+        let Some(catalog) = read_backup_dir(path) else {
             return Ok(vec![StateSource::open_unpacking_archive(path)?]);
         };
         let selection = backup::select_each_member(&catalog).map_err(state_dir_failure)?;
@@ -128,12 +122,6 @@ impl StateSource {
     /// Returns whether [`Self::path`] is a temporary copy of a backup.
     pub(crate) fn is_unpacked(&self) -> bool {
         self.unpacked.is_some()
-    }
-
-    /// Returns the path of the backup and its temporary copy, if there is one.
-    #[cfg(feature = "gate")]
-    pub(crate) fn into_unpacked(self) -> Option<(PathBuf, TempDir)> {
-        Some((self.display_path, self.unpacked?))
     }
 
     /// Replaces the temporary directory in `text` with the path of the backup.
@@ -229,31 +217,32 @@ impl ShownState {
     }
 }
 
-/// Returns `path` if it is an archive, or the latest backup in it if it contains no server.
+/// Returns whether `path` is the archive of a backup. A corrupt archive is recognized by its name, and
+/// a renamed one by its content.
+pub(crate) fn is_archive(path: &Path) -> bool {
+    path.is_file()
+        && (path.as_os_str().as_bytes().ends_with(EXTENSION.as_bytes())
+            || Backup::open(path).is_ok())
+}
+
+/// Returns the catalog of `path`, if that is a directory with backups and no server.
 ///
 /// A directory that cannot be listed has no backup here. The caller then reads it as a state
 /// directory, and reports that error.
-fn find_backup(path: &Path) -> Option<PathBuf> {
-    if path.is_file() {
-        // A corrupt archive is recognized by its name, and a renamed one by its content.
-        let is_archive = path.as_os_str().as_bytes().ends_with(EXTENSION.as_bytes())
-            || Backup::open(path).is_ok();
-        return is_archive.then(|| path.to_owned());
-    }
-    Some(read_backup_dir(path)?.latest()?.path.clone())
-}
-
-/// Returns the catalog of `path`, if that is a readable directory with backups and no server.
 fn read_backup_dir(path: &Path) -> Option<Catalog> {
     let catalog = Catalog::read(path).ok()?;
     catalog.has_only_backups().ok()?.then_some(catalog)
 }
 
-/// Returns the latest backup of each voter in `directory`, newest first. See [`accept_selection`].
+/// Returns the latest backup of each voter, newest first, or `None` if `path` is no directory of
+/// backups. See [`accept_selection`].
 #[cfg(feature = "gate")]
-pub(crate) fn latest_backups(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
-    let selection = backup::select(directory, None, None, backup::Verification::ByCaller);
-    accept_selection(selection.map_err(state_dir_failure)?)
+pub(crate) fn latest_backups(path: &Path) -> Result<Option<Vec<PathBuf>>, Failure> {
+    let Some(catalog) = read_backup_dir(path) else {
+        return Ok(None);
+    };
+    let selection = backup::select(&catalog, None, None, backup::Verification::ByCheck);
+    accept_selection(selection.map_err(state_dir_failure)?).map(Some)
 }
 
 /// Returns the chosen backups, and warns about the skipped ones.
@@ -262,7 +251,7 @@ pub(crate) fn latest_backups(directory: &Path) -> Result<Vec<PathBuf>, Failure> 
 /// Fails if the latest backup of a server is corrupt. Another backup is not used in its place,
 /// because that would hide the problem.
 fn accept_selection(selection: Selection) -> Result<Vec<PathBuf>, Failure> {
-    if let Some(skipped) = selection.skipped_latest(&[SkipCause::Corrupt, SkipCause::Unreadable]) {
+    if let Some(skipped) = selection.skipped_latest() {
         return Err(skipped_backup_failure(skipped));
     }
     report_skipped(&selection.skipped);
@@ -312,5 +301,5 @@ fn skipped_backup_failure(skipped: &SkippedBackup) -> Failure {
         skipped.reason
     );
     Failure::refused_if(skipped.cause == SkipCause::Corrupt, error)
-        .hint("move that backup out of the directory, or pass the path of an intact one")
+        .hint("move that backup out of the directory, or pass the path of a valid one")
 }

@@ -16,11 +16,12 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use super::{StateCopy, describe_finding};
+use crate::backup::{Advancement, most_advanced};
 use crate::cluster::{ClusterSpec, check_existing_id};
 use crate::durable::{TempDir, temp_dir};
 use crate::gate::Error;
 use crate::plan::Plan;
-use crate::raft::{Configuration, Index, Term};
+use crate::raft::{Configuration, Term};
 use crate::report::{Finding, FindingId, Severity, lossy_path};
 use crate::state::copy::copy_state;
 use crate::state::{Node, ServerDirs, StateDir};
@@ -94,14 +95,15 @@ impl StateCopy {
         backups: &[RestoredBackup],
     ) -> anyhow::Result<StateCopy> {
         let mut servers = verify_servers(backups)?;
-        let (source, members) = servers
+        let with_members = servers
             .iter()
-            .rev()
-            .filter_map(|server| Some((server, members_of(&server.node)?)))
-            .max_by_key(|(server, _)| advancement(&server.node))
-            .ok_or_else(|| Error::NoMembers {
-                path: path.to_owned(),
-            })?;
+            .filter_map(|server| Some((server, members_of(&server.node)?)));
+        let (source, members) = most_advanced(with_members, |(server, _)| {
+            Advancement::from_node(&server.node)
+        })
+        .ok_or_else(|| Error::NoMembers {
+            path: path.to_owned(),
+        })?;
 
         // Blocks of a future hard fork have no version that could be compared.
         let has_unknown_blocks = source.findings.iter().any(|finding| {
@@ -173,16 +175,6 @@ fn verify_servers(backups: &[RestoredBackup]) -> Result<Vec<VerifiedServer<'_>>,
         }
     }
     Ok(servers)
-}
-
-/// Orders servers by the time and number of their unsafe head, and then as an election does. Terms
-/// alone would prefer a stale backup from before the state was generated again.
-fn advancement(node: &Node) -> (Option<(u64, u64)>, Term, Index) {
-    let head = node
-        .head
-        .map(|stored| (stored.head.timestamp, stored.head.number));
-    let (index, term) = node.last();
-    (head, term, index)
 }
 
 /// Returns whether `backup` holds a quorum with the members and the block version of `newest`. A

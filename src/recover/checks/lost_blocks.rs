@@ -9,7 +9,7 @@ use crate::clients::ObservedClient;
 use crate::payload::{BlockRef, Fate, Relation};
 use crate::raft::Index;
 use crate::recover::choices::head_choice::{OtherTip, SeenBlocks};
-use crate::recover::classification::block_lead::find_block_beyond;
+use crate::recover::classification::block_lead::{find_block_beyond, lacks_parent_of};
 use crate::recover::classification::commitment::Commitment;
 use crate::report::{Finding, FindingId, Severity};
 
@@ -33,7 +33,35 @@ pub(super) fn check_blocks_kept(seen: &SeenBlocks<'_>, head: BlockRef) -> Vec<Fi
             findings.push(hidden_tip_finding(seen, block, head).in_node(&input.facts.id));
         }
     }
+    findings.extend(check_skipped_backups(seen, head));
     findings
+}
+
+/// Names the blocks above `head` in a backup that is no input, for example because it is corrupt.
+/// A proven quorum shows that a single block beyond its own was never committed.
+fn check_skipped_backups(seen: &SeenBlocks<'_>, head: BlockRef) -> Option<Finding> {
+    let tips = seen.inputs.iter().flat_map(|input| &input.skipped_tip);
+    let tip = tips
+        .max_by_key(|tip| tip.number)
+        .filter(|tip| tip.number > head.number)?;
+    let message = format!(
+        "the plan continues from block {}, and discards the blocks up to {} in the skipped backup {}",
+        head.number,
+        tip.number,
+        tip.path.display()
+    );
+    if seen.has_proven_quorum && !lacks_parent_of(seen.source.input, tip.number) {
+        return Some(Finding::note(
+            FindingId::RecoveryDiscardsUncommittedBlock,
+            message,
+        ));
+    }
+    Some(
+        Finding::error(FindingId::RecoveryChangesHead, message).hint(
+            "pass an execution client that has these blocks, or another copy of that backup. Allow \
+         this check only if the blocks are lost or were abandoned",
+        ),
+    )
 }
 
 /// Refuses a plan whose source server is older than another input (RECOVER-001), whichever head is

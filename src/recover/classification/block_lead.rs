@@ -32,7 +32,7 @@ pub(crate) fn find_block_beyond(input: &Input, inputs: &[Input]) -> Option<Store
 }
 
 /// Returns whether the head of `input` is below the parent of the block `number`.
-pub(super) fn lacks_parent_of(input: &Input, number: u64) -> bool {
+pub(crate) fn lacks_parent_of(input: &Input, number: u64) -> bool {
     input
         .tip()
         .is_none_or(|own| own.number < number.saturating_sub(1))

@@ -65,7 +65,7 @@ pub struct Input {
     /// The highest block in the bytes of a corrupt log, if it is above all readable blocks.
     pub(crate) hidden_tip: Option<BlockRef>,
     /// The highest block of the backups that were passed beside this input, but were skipped, for
-    /// example as corrupt. On a rebuilt site, only they may show that this state is not current.
+    /// example as corrupt. It counts as seen, although the plan cannot use it.
     pub(crate) skipped_tip: Option<StoredTip>,
     /// Whether the chain has run on this state.
     pub(crate) block_evidence: BlockEvidence,

@@ -10,7 +10,7 @@ use super::input::{BlockLocation, Input, StoredTip};
 use super::logged_block::LoggedBlock;
 use super::recent_blocks::SlicePool;
 use super::rollback_check::mark_rolled_back;
-use crate::backup::{self, Backup, BackupContent, Catalog, SkipCause, Verification};
+use crate::backup::{self, Backup, BackupContent, Catalog, LaterBlocks, SkipCause, Verification};
 use crate::bolt::is_archive;
 use crate::durable::{IoError, Presence, TempDir, open_file, parent, presence, read_input};
 use crate::recover::error::{Error, FormatError};
@@ -88,10 +88,8 @@ pub fn read_inputs(paths: &[impl AsRef<Path>]) -> Result<Inputs, Error> {
         return Err(Error::UnreadState { path: path.clone() });
     }
 
-    if !inputs.list.iter().all(Input::is_copy) {
-        inputs.add_backups_with_later_blocks();
-        inputs.record_skipped_tip();
-    }
+    inputs.add_backups_with_later_blocks();
+    inputs.record_skipped_tip();
     mark_rolled_back(&mut inputs.list)?;
     Ok(inputs)
 }
@@ -121,10 +119,11 @@ impl Inputs {
 
     /// Adds the servers in a directory that failed to open as a backup with `open_error`.
     fn add_directory(&mut self, path: &Path, open_error: &backup::Error) -> Result<(), Error> {
-        if matches!(open_error, backup::Error::Parent { .. })
-            && Catalog::read(path)?.has_only_backups()?
-        {
-            return self.add_newest_backups(path);
+        if matches!(open_error, backup::Error::Parent { .. }) {
+            let catalog = Catalog::read(path)?;
+            if catalog.has_only_backups()? {
+                return self.add_newest_backups(&catalog);
+            }
         }
         self.add_servers(path)
     }
@@ -138,8 +137,8 @@ impl Inputs {
     }
 
     /// Adds the newest backup of each server from a directory of backups.
-    fn add_newest_backups(&mut self, directory: &Path) -> Result<(), Error> {
-        if let Ok(latest) = backup::select(directory, None, None, Verification::ByCaller)
+    fn add_newest_backups(&mut self, catalog: &Catalog) -> Result<(), Error> {
+        if let Ok(latest) = backup::select(catalog, None, None, Verification::Deferred)
             && let Some(backups) = read_if_intact(&latest.backups)
         {
             self.skipped_backups.extend(latest.skipped);
@@ -149,7 +148,7 @@ impl Inputs {
             return Ok(());
         }
 
-        let selection = backup::select(directory, None, None, Verification::DuringSelection)?;
+        let selection = backup::select(catalog, None, None, Verification::DuringSelection)?;
         self.skipped_backups.extend(selection.skipped);
         for path in &selection.backups {
             self.add_path(path)?;
@@ -163,23 +162,24 @@ impl Inputs {
     fn add_backups_with_later_blocks(&mut self) {
         for skipped in std::mem::take(&mut self.skipped_backups) {
             let has_later_blocks = skipped.cause == SkipCause::EarlierDate
-                && skipped.blocks_lost.is_some_and(|count| count > 0);
+                && skipped.later_blocks != LaterBlocks::Absent;
             if !has_later_blocks || self.add_path(&skipped.backup).is_err() {
                 self.skipped_backups.push(skipped);
             }
         }
     }
 
-    /// Sets [`Input::skipped_tip`] of every input that can count toward a quorum.
+    /// Sets [`Input::skipped_tip`] of every input.
     fn record_skipped_tip(&mut self) {
-        let tips = self.skipped_backups.iter().filter_map(|skipped| {
-            Some(StoredTip {
-                number: skipped.head_number?,
-                path: skipped.backup.clone(),
-            })
-        });
-        let highest = tips.max_by_key(|tip| tip.number);
-        for input in self.list.iter_mut().filter(|input| !input.is_copy()) {
+        let mut tips = Vec::new();
+        for skipped in &self.skipped_backups {
+            if let LaterBlocks::UpTo(number) = skipped.later_blocks {
+                let path = skipped.backup.clone();
+                tips.push(StoredTip { path, number });
+            }
+        }
+        let highest = tips.into_iter().max_by_key(|tip| tip.number);
+        for input in &mut self.list {
             input.skipped_tip.clone_from(&highest);
         }
     }

@@ -210,7 +210,7 @@ fn corrupt_backup_from_before_a_reset_does_not_contradict_a_quorum() {
     let (live, _) = back_up_log(&new_log, 5, backups.path());
 
     let inputs = read_inputs(&[live.path(), backups.path()]).unwrap();
-    assert_eq!(inputs.skipped_backups[0].blocks_lost, Some(2));
+    assert_eq!(inputs.skipped_backups[0].backup, old_backup);
     let outcome = default_plan(inputs.list);
     assert_eq!(outcome.refused_by, NO_IDS);
     assert!(outcome.file.coverage.covered_by_inputs);

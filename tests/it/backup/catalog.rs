@@ -8,6 +8,7 @@ use op_conductor_init::raft::LogType;
 use serde_json::{Value, json};
 
 use super::UNREADABLE_ARCHIVE;
+use super::retention::block_at;
 use super::selection::{Backups, cluster_at, file_name};
 use crate::common::assert_matches_schema;
 use crate::fixtures::cluster::{
@@ -18,7 +19,7 @@ const SERVER_A: &str = r#"server="a""#;
 const PLAN: &str = "recover plan backups --output plan.json";
 
 /// Returns a cluster with the usual ids at other addresses.
-fn other_cluster_at(head: usize) -> Cluster {
+pub(super) fn other_cluster_at(head: usize) -> Cluster {
     other_cluster_with(&block_chain(head - 100))
 }
 
@@ -33,7 +34,7 @@ fn start_of(year: u32) -> jiff::Timestamp {
 
 impl Backups {
     /// Backs up a cluster as a host would whose clock shows the start of `year`.
-    fn add_in(&self, year: u32, cluster: &Cluster) -> String {
+    pub(super) fn add_in(&self, year: u32, cluster: &Cluster) -> String {
         let backup = format!("backups/raft-backup-{year}0101-000000");
         fs::rename(self.path(&self.add(cluster), ""), self.path(&backup, "")).unwrap();
         self.redate(&backup, start_of(year));
@@ -129,13 +130,14 @@ fn chain_may_move_back_but_the_most_advanced_backup_is_named_and_kept() {
     backups.add_in(2020, &cluster_at(104));
     let latest = backups.add_in(2021, &cluster_at(101));
 
-    assert_eq!(
-        backups.assert_latest(&latest),
-        [
-            json!([corrupt, "corrupt"]),
-            json!([advanced, "earlier_date"])
-        ]
-    );
+    let listed = backups.run("backups list backups").json();
+    assert_eq!(listed["latest"], file_name(&latest));
+    assert_eq!(listed["clusters"][0]["most_advanced"], file_name(&corrupt));
+    backups
+        .run("verify backups")
+        .expect_exit(0)
+        .expect_in_stderr(&corrupt)
+        .expect_in_stderr(&advanced);
     backups.assert_metric(SERVER_A, 2021);
     let (pruned, _) = backups.prune();
     assert_eq!(pruned["most_advanced"], json!([file_name(&advanced)]));
@@ -189,8 +191,9 @@ fn each_server_has_the_time_of_its_own_latest_backup() {
 fn clusters_with_the_same_ids_are_kept_apart() {
     let backups = Backups::new();
     let other = backups.add_in(2019, &other_cluster_at(101));
-    let advanced = backups.add_in(2020, &cluster_at(102));
-    let latest = backups.add_in(2021, &cluster_at(101));
+    let with_election = [block_chain(2), noops(2, 1)].concat();
+    let advanced = backups.add_in(2020, &identical_servers(&with_election));
+    let latest = backups.add_in(2021, &cluster_at(102));
 
     assert_eq!(
         backups.assert_latest(&latest),
@@ -234,6 +237,7 @@ fn backup_of_a_retired_cluster_is_not_chosen_by_its_date() {
         for command in [
             "restore backups new --force",
             "restore backups new --force --node a",
+            "verify backups",
             PLAN,
         ] {
             let error = backups.run(command).expect_exit(1).json()["error"].to_string();
@@ -362,18 +366,6 @@ fn freshly_copied_backup_of_the_go_tool_hides_no_later_backup() {
 }
 
 #[test]
-fn json_of_recover_plan_names_a_more_advanced_backup() {
-    let backups = Backups::new();
-    let advanced = backups.add_in(2020, &cluster_at(105));
-    backups.add_in(2021, &cluster_at(100));
-
-    let output = backups.run(PLAN).json();
-    assert_matches_schema("recover-plan", &output);
-    assert_eq!(output["skipped"][0]["backup"], advanced);
-    assert_eq!(output["skipped"][0]["blocks_lost"], 5);
-}
-
-#[test]
 fn truncated_archive_is_reported_although_it_was_renamed() {
     let backups = Backups::new();
     backups.add_in(2020, &cluster_at(101));
@@ -396,7 +388,8 @@ fn restore_prefers_the_cluster_of_its_destination() {
     let backups = Backups::new();
     let own = backups.add_in(2020, &cluster_at(101));
     backups.run("restore backups new --force").expect_exit(0);
-    backups.add_in(2021, &other_cluster_at(105));
+    let other_chain = [(2, block_at(900_000, 2_000_000_000))];
+    backups.add_in(2021, &other_cluster_with(&other_chain));
 
     let restored = backups
         .run("restore backups new --dry-run")

@@ -10,7 +10,9 @@ use serde_json::{Value, json};
 use super::selection::{Backups, cluster_at, file_name, with_corrupt_block};
 use crate::common::assert_matches_schema;
 use crate::common::state::V3_PAYLOAD;
-use crate::fixtures::cluster::{BLOCK_NUMBER_OFFSET, Cluster, identical_servers, patched};
+use crate::fixtures::cluster::{
+    BLOCK_NUMBER_OFFSET, Cluster, EntryContent, identical_servers, patched,
+};
 
 const DAY_HOURS: i64 = 24;
 
@@ -73,14 +75,19 @@ fn period_expires_nothing_of_a_stopped_job_and_keeps_the_last_valid_backup() {
     );
 }
 
-/// Returns a cluster with the usual ids and addresses, whose head has this number and time.
-fn cluster_with_head(number: u64, timestamp: u64) -> Cluster {
+/// Returns an entry with a valid block that has this number and time.
+pub(super) fn block_at(number: u64, timestamp: u64) -> EntryContent {
     // The gas limit and the used gas lie between the number and the timestamp.
     const TIMESTAMP_OFFSET: usize = BLOCK_NUMBER_OFFSET + 24;
     let parent = patched(V3_PAYLOAD, BLOCK_NUMBER_OFFSET, &(number - 1).to_le_bytes());
     let parent = patched(&parent, TIMESTAMP_OFFSET, &(timestamp - 2).to_le_bytes());
     let head = Envelope::decode(&parent).unwrap().child().unwrap();
-    identical_servers(&[(2, (LogType::Command, head.encode()))])
+    (LogType::Command, head.encode())
+}
+
+/// Returns a cluster with the usual ids and addresses, whose head has this number and time.
+pub(super) fn cluster_with_head(number: u64, timestamp: u64) -> Cluster {
+    identical_servers(&[(2, block_at(number, timestamp))])
 }
 
 #[test]

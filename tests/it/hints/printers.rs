@@ -25,6 +25,7 @@ const RECOVER: &[&str] = &["recover plan", "recover apply", "recover collect"];
 /// The printers by the start of a path in `src` or in `src/cli/commands`. The first match applies.
 const MODULES: &[(&str, Printers)] = &[
     ("backups/verify", All(&["backups verify"])),
+    ("backups/max_age", All(&["backups list", "backups verify"])),
     ("backups", All(&["backups prune"])),
     (
         "clients",

@@ -226,7 +226,7 @@ fn skipped_backup_with_later_blocks_disproves_the_quorum() {
     );
     assert_eq!(
         output["refused_by"],
-        json!([ENTRIES_MAY_BE_LOST, LOST_SERVERS_MAY_RETURN])
+        json!([ENTRIES_MAY_BE_LOST, LOST_SERVERS_MAY_RETURN, "RECOVER-003"])
     );
 }
 

@@ -7,8 +7,9 @@ use clap::Args;
 use jiff::Timestamp;
 
 use super::BackupsFormat;
+use super::max_age::{MaxAgeOptions, OVERDUE_SUMMARY, render_overdue, report_overdue};
 use super::metrics::render_list_metrics;
-use crate::backup::{Backup, Catalog, CatalogEntry};
+use crate::backup::{Backup, Catalog, CatalogEntry, OverdueBackup};
 use crate::cli::args::nested_backups;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::backups::BackupListOutput;
@@ -20,14 +21,17 @@ use crate::cli::render::text::{
 
 /// List the backups in a directory
 ///
-/// The command does not verify the backups. The SERVERS column shows how many of the cluster's
-/// members a backup contains. HEAD is the unsafe head, and DATA is the size before compression. If
-/// a log has an unknown format, HEAD is only a lower bound.
+/// The command reads only the manifests, and does not verify the backups. The SERVERS column shows
+/// how many of the cluster's members a backup contains. HEAD is the unsafe head, and DATA is the
+/// size before compression. If a log has an unknown format, HEAD is only a lower bound.
 #[derive(Debug, Args)]
 pub(super) struct ListOptions {
     /// Directory that contains the backups
     #[arg(value_name = "DIR")]
     backup_dir: PathBuf,
+
+    #[command(flatten)]
+    max_age: MaxAgeOptions,
 
     /// Output format
     #[arg(long, value_name = "FORMAT", value_enum, default_value_t = BackupsFormat::Text)]
@@ -53,17 +57,26 @@ impl ListOptions {
                 ));
             }
         }
+        let overdue = self.max_age.find_overdue(&catalog);
         match self.format {
-            BackupsFormat::Text => print(&render_list(&catalog))?,
-            BackupsFormat::Json => print_json(&BackupListOutput::new(&catalog))?,
-            BackupsFormat::Prometheus => print(&render_list_metrics(&catalog))?,
+            BackupsFormat::Text => print(&render_list(&catalog, &overdue))?,
+            BackupsFormat::Json => print_json(&BackupListOutput::new(&catalog, &overdue))?,
+            BackupsFormat::Prometheus => {
+                report_overdue(&overdue);
+                print(&render_list_metrics(&catalog))?;
+            }
         }
-        Ok(Verdict::Passed)
+        if overdue.is_empty() {
+            Ok(Verdict::Passed)
+        } else {
+            Ok(Verdict::Failed)
+        }
     }
 }
 
-/// Renders the table of backups, and a warning for each one that `restore` treats specially.
-fn render_list(catalog: &Catalog) -> String {
+/// Renders the `overdue` servers, the table of backups, and a warning for each backup that `restore`
+/// treats specially.
+fn render_list(catalog: &Catalog, overdue: &[OverdueBackup]) -> String {
     let backups = &catalog.entries;
     let mut warnings = Vec::new();
     for backup in backups {
@@ -84,11 +97,17 @@ fn render_list(catalog: &Catalog) -> String {
     if let Some(hint) = nested_backups::hint(&catalog.directory) {
         warnings.push(format!("warning: {hint}\n"));
     }
-    let cluster_count = catalog.cluster_count();
+    let cluster_count = catalog.clusters().len();
     if cluster_count > 1 {
+        let consequence = match catalog.latest() {
+            Ok(_) => "other commands read only the cluster with the latest blocks",
+            Err(_) => {
+                "the latest backup may be of a retired one, so other commands refuse to choose"
+            }
+        };
         warnings.push(paragraph(&format!(
-            "warning: these backups belong to {cluster_count} clusters. Give each cluster a \
-             directory of its own, because `restore` uses the cluster of the latest backup"
+            "warning: these backups belong to {cluster_count} clusters, and {consequence}. Give \
+             each cluster a directory of its own"
         )));
     }
 
@@ -97,7 +116,9 @@ fn render_list(catalog: &Catalog) -> String {
         pluralize(backups.len() as u64, "backup", "backups"),
         catalog.directory.display()
     );
-    let result = if warnings.is_empty() {
+    let result = if !overdue.is_empty() {
+        result_line(ResultWord::Failed, &format!("{OVERDUE_SUMMARY}. {summary}"))
+    } else if warnings.is_empty() {
         result_line(ResultWord::Ok, &summary)
     } else {
         result_line(
@@ -110,6 +131,7 @@ fn render_list(catalog: &Catalog) -> String {
     };
 
     let mut sections = vec![result];
+    sections.extend(render_overdue(overdue));
     if !backups.is_empty() {
         let now = Timestamp::now();
         let rows = backups.iter().map(|backup| backup_row(backup, now));

@@ -27,18 +27,27 @@ pub(super) fn render_list_metrics(catalog: &Catalog) -> String {
         "latest_backup_block_timestamp_seconds",
         "Unix time of the server's latest block in its latest backup.",
     );
-    for time in catalog.latest_times() {
-        let mut labels = vec![
-            ("directory", directory.as_str()),
-            ("server", time.server_id),
-        ];
-        labels.extend(time.other_cluster.map(|address| ("other_cluster", address)));
-        latest.set(&labels, time.created.as_second());
-        if let Some(timestamp) = time.head_timestamp {
+    let mut missing = Gauge::new(
+        "backup_missing",
+        "1 for a member whose only backups are empty, corrupt or dated in the future.",
+    );
+    for member in catalog.backed_up_members() {
+        let mut labels = vec![("directory", directory.as_str()), ("server", member.id)];
+        labels.extend(
+            member
+                .other_cluster
+                .map(|address| ("other_cluster", address)),
+        );
+        let Some(backup) = member.latest else {
+            missing.set(&labels, 1);
+            continue;
+        };
+        latest.set(&labels, backup.created.as_second());
+        if let Some(timestamp) = backup.head_timestamp {
             block.set(&labels, timestamp);
         }
     }
-    format!("{count}{latest}{block}")
+    format!("{count}{latest}{block}{missing}")
 }
 
 /// Renders whether each backup is valid, and how many in each directory could not be checked.

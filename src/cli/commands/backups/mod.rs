@@ -1,6 +1,7 @@
 //! The `backups` subcommand, which lists, verifies and prunes existing backups.
 
 mod list;
+mod max_age;
 mod metrics;
 mod period;
 mod prune;
@@ -16,16 +17,16 @@ use crate::cli::failure::{Failure, Verdict};
 const HELP: &str = "\
 Examples:
   op-conductor-init backups list /backups
+  op-conductor-init backups list /backups --max-age 26h
   op-conductor-init backups verify /backups
   op-conductor-init backups verify /backups/raft-backup-20260131-235959
-  op-conductor-init backups verify /backups --max-age 26h
   op-conductor-init backups prune /backups --keep 14
-  op-conductor-init backups prune /backups --keep-within 30d
+  op-conductor-init backups prune /backups --keep 14 --keep-within 30d
 
 Exit status:
   0  success
-  1  `backups verify` found an error or no recent backup, or the path is not a
-     backup
+  1  `backups verify` found an error, --max-age found no recent backup, or the
+     path is not a backup
   2  failed: invalid usage, an I/O error, or a backup could not be removed";
 
 /// List, verify or prune backups

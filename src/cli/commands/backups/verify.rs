@@ -2,15 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use anyhow::anyhow;
 use clap::Args;
 use jiff::Timestamp;
 
 use super::BackupsFormat;
+use super::max_age::{MaxAgeOptions, OVERDUE_SUMMARY, render_overdue, report_overdue};
 use super::metrics::render_verify_metrics;
-use super::period::parse_period;
 use crate::backup::{self, AuditResult, AuditedBackup, Backup, Catalog, OverdueBackup, Verified};
 use crate::cli::commands::backup::UNUSED_STATE;
 use crate::cli::commands::backup::text::server_table;
@@ -20,7 +19,6 @@ use crate::cli::render::findings::{findings_text, set_quiet_findings};
 use crate::cli::render::json::backups::{AuditOutput, BackupVerifyOutput};
 use crate::cli::render::output::{notice, print, print_json};
 use crate::cli::render::progress::ProgressBar;
-use crate::cli::render::server_lists::{detail_lines, ids_with_noun};
 use crate::cli::render::text::{
     ResultWord, fields, format_bytes, paragraph, pluralize, result_line, table, wrap,
 };
@@ -39,11 +37,8 @@ pub(super) struct VerifyOptions {
     #[arg(value_name = "BACKUP", required = true)]
     backup: Vec<PathBuf>,
 
-    /// Fail if the directory has no backup, or if a server's latest backup is older than this, such
-    /// as 26h. This covers the members of the cluster that have a backup in the directory. Chains
-    /// with the same ids and addresses count as one, so give each chain its own directory
-    #[arg(long, value_name = "DURATION", value_parser = parse_period)]
-    max_age: Option<Duration>,
+    #[command(flatten)]
+    max_age: MaxAgeOptions,
 
     /// Output format
     #[arg(long, value_name = "FORMAT", value_enum, default_value_t = BackupsFormat::Text)]
@@ -54,7 +49,7 @@ impl VerifyOptions {
     pub(super) fn run(&self) -> Result<Verdict, Failure> {
         if let [path] = self.backup.as_slice()
             && self.format != BackupsFormat::Prometheus
-            && self.max_age.is_none()
+            && !self.max_age.is_given()
             && !backup::holds_backups(path)
         {
             return self.verify_one(path);
@@ -62,7 +57,7 @@ impl VerifyOptions {
 
         let overdue = self.find_overdue()?;
         let mut paths = self.backup.clone();
-        if self.max_age.is_some() {
+        if self.max_age.is_given() {
             // A directory without backups is overdue, and is not itself an invalid backup.
             paths.retain(|path| backup::holds_backups(path));
         }
@@ -80,16 +75,19 @@ impl VerifyOptions {
                 backups: &backups,
                 overdue: &overdue,
             })?,
-            BackupsFormat::Prometheus => print(&render_verify_metrics(&backups, Timestamp::now()))?,
+            BackupsFormat::Prometheus => {
+                report_overdue(&overdue);
+                print(&render_verify_metrics(&backups, Timestamp::now()))?;
+            }
         }
         Ok(verdict)
     }
 
     /// Returns the servers in all directories whose latest backup is older than `--max-age`.
     fn find_overdue(&self) -> Result<Vec<OverdueBackup>, Failure> {
-        let Some(max_age) = self.max_age else {
+        if !self.max_age.is_given() {
             return Ok(Vec::new());
-        };
+        }
         let mut overdue = Vec::new();
         for directory in &self.backup {
             if Backup::open(directory).is_ok() {
@@ -100,7 +98,7 @@ impl VerifyOptions {
                 return Err(Failure::new(error).hint("pass the directory that contains it"));
             }
             let catalog = Catalog::read(directory)?;
-            overdue.extend(backup::find_overdue(&catalog, max_age, Timestamp::now()));
+            overdue.extend(self.max_age.find_overdue(&catalog));
         }
         Ok(overdue)
     }
@@ -170,15 +168,10 @@ fn render_many(backups: &[AuditedBackup], overdue: &[OverdueBackup], verdict: Ve
     let total = pluralize(backups.len() as u64, "backup", "backups");
     let mut summary = format!("{valid_count} of {total} passed verification");
     if !overdue.is_empty() {
-        summary = format!("a recent backup is missing (--max-age). {summary}");
+        summary = format!("{OVERDUE_SUMMARY}. {summary}");
     }
     let mut sections = vec![result_line(word, &summary)];
-    let by_cause = overdue
-        .iter()
-        .map(|server| ((&server.directory, server.latest.is_some()), server));
-    for ((directory, _), servers) in group_by_key(by_cause) {
-        sections.push(render_overdue(directory, &servers));
-    }
+    sections.extend(render_overdue(overdue));
     if !rows.is_empty() {
         sections.push(table(&["BACKUP", "RESULT", "FINDINGS"], rows));
     }
@@ -216,42 +209,6 @@ fn render_first_errors(backups: &[AuditedBackup]) -> Vec<String> {
         sections.push(text);
     }
     sections
-}
-
-/// Renders the `overdue` servers of `directory`. Either all of them have an earlier backup, or none.
-fn render_overdue(directory: &Path, overdue: &[&OverdueBackup]) -> String {
-    let directory = directory.display();
-    let mut ids = Vec::new();
-    let mut times = Vec::new();
-    for OverdueBackup { server, latest, .. } in overdue {
-        ids.extend(server);
-        if let Some(time) = latest {
-            let time = time.strftime("%Y-%m-%d %H:%M:%S UTC").to_string();
-            times.push((server.as_deref().unwrap_or("-"), time));
-        }
-    }
-    let subject = if ids.is_empty() {
-        "backup".to_owned()
-    } else {
-        format!("backup of {}", ids_with_noun(&ids))
-    };
-
-    match &times[..] {
-        [] => paragraph(&format!(
-            "There is no {subject} in {directory}. Backups that are unreadable, empty or dated in \
-             the future do not count."
-        )),
-        [(_, time)] => paragraph(&format!(
-            "The latest {subject} in {directory} is from {time}. Read the log of the backup job."
-        )),
-        _ => {
-            paragraph(&format!(
-                "The latest backups of {} servers in {directory} are too old. Read the logs of the \
-                 backup jobs.",
-                times.len()
-            )) + &detail_lines(times)
-        }
-    }
 }
 
 /// Renders the `result` line, followed by the backup's details, servers and findings.

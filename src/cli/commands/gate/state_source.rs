@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::anyhow;
 
 use crate::backup::Backup;
-use crate::cli::args::state_source::{self, latest_backups, unusable_backup};
+use crate::cli::args::state_source::{is_archive, latest_backups, unusable_backup};
 use crate::cli::failure::Failure;
 use crate::cli::render::progress::ProgressBar;
 use crate::durable::{TempDir, temp_dir};
@@ -29,7 +29,7 @@ pub(super) enum TestedState {
     Directory(PathBuf),
     /// A backup, which was either named or is the latest one in a directory of backups.
     Backup(PathBuf),
-    /// A directory of backups, whose latest backup holds no quorum.
+    /// A directory of backups, whose latest backup lacks a voter.
     Backups(PathBuf),
     /// The state that `generate` would write with the given flags.
     Generated,
@@ -49,47 +49,48 @@ impl fmt::Display for TestedState {
     }
 }
 
-/// Copies the state directory or the backup at `path` to a temporary directory.
+/// Copies the state directory, the backup or the latest backups at `path` to a temporary directory.
 pub(super) fn copy_state(path: &Path) -> Result<(TestedState, StateCopy), Failure> {
-    let source = state_source::StateSource::open(path, restore_to_temp_dir)?;
-    let copy = match StateCopy::copy(source.path()) {
-        Ok(copy) => copy,
-        Err(Error::QuorumMissing { .. } | Error::NoMemberDirectory { .. })
-            if Backup::open(&source.display_path).is_ok() =>
-        {
-            let latest = source
-                .into_unpacked()
-                .map(|(path, directory)| RestoredBackup { path, directory });
-            return copy_host_backups(path, latest);
+    if let Some(backup_paths) = latest_backups(path)? {
+        return copy_backups(path, backup_paths, TestedState::Backups(path.to_owned()));
+    }
+    if !is_archive(path) {
+        // A backup that is a directory is copied in place, if it has a quorum.
+        match StateCopy::copy(path) {
+            Ok(copy) => return Ok((TestedState::Directory(path.to_owned()), copy)),
+            Err(error) if lacks_quorum(&error) && Backup::open(path).is_ok() => {}
+            Err(error) => return Err(state_failure(&error, str::to_owned)),
         }
-        Err(error) => return Err(state_failure(&error, |text| source.replace_temp_path(text))),
-    };
-    let origin = if source.is_unpacked() {
-        TestedState::Backup(source.display_path)
-    } else {
-        TestedState::Directory(source.display_path)
-    };
-    Ok((origin, copy))
+    }
+    copy_backups(
+        path,
+        vec![path.to_owned()],
+        TestedState::Backup(path.to_owned()),
+    )
 }
 
-/// Builds a cluster from a backup without a quorum, or from a directory of such backups. `latest`
-/// has been restored already.
-fn copy_host_backups(
+/// Builds a cluster from the backups that were found at `path`. The result has `origin`, unless it
+/// is a single backup with a quorum.
+fn copy_backups(
     path: &Path,
-    mut latest: Option<RestoredBackup>,
+    backup_paths: Vec<PathBuf>,
+    origin: TestedState,
 ) -> Result<(TestedState, StateCopy), Failure> {
-    let (origin, backup_paths) = if Backup::open(path).is_ok() {
-        (TestedState::Backup(path.to_owned()), vec![path.to_owned()])
-    } else {
-        (TestedState::Backups(path.to_owned()), latest_backups(path)?)
-    };
     let mut backups = Vec::new();
     for path in backup_paths {
-        if let Some(restored) = latest.take_if(|latest| latest.path == path) {
-            backups.push(restored);
-        } else {
-            let directory = restore_to_temp_dir(&path)?;
-            backups.push(RestoredBackup { path, directory });
+        let directory = restore_to_temp_dir(&path)?;
+        backups.push(RestoredBackup { path, directory });
+    }
+    if let [only] = &backups[..] {
+        match StateCopy::copy(only.directory.path()) {
+            Ok(copy) => return Ok((TestedState::Backup(only.path.clone()), copy)),
+            Err(error) if lacks_quorum(&error) => {}
+            Err(error) => {
+                let temp_path = only.directory.path().to_string_lossy();
+                return Err(state_failure(&error, |text| {
+                    text.replace(&*temp_path, &only.path.to_string_lossy())
+                }));
+            }
         }
     }
     let copy = StateCopy::from_backups(path, &backups).map_err(|error| match error.downcast() {
@@ -97,6 +98,13 @@ fn copy_host_backups(
         Err(error) => Failure::new(error).context("--state-dir"),
     })?;
     Ok((origin, copy))
+}
+
+fn lacks_quorum(error: &Error) -> bool {
+    matches!(
+        error,
+        Error::QuorumMissing { .. } | Error::NoMemberDirectory { .. }
+    )
 }
 
 /// Returns the failure for state that cannot be tested. `rewrite_paths` replaces temporary paths in

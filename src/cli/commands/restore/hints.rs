@@ -5,6 +5,9 @@
 
 use std::path::{Path, PathBuf};
 
+use anyhow::anyhow;
+
+use crate::backup::{LaterBlocks, SkipCause, SkippedBackup};
 use crate::cli::failure::{Failure, Message};
 use crate::cli::render::shell::{CLIENTS_NOTE, NODES_FLAG, NODES_NOTE, apply_notes, plan_command};
 use crate::cli::render::text::{shell_quote, shell_quote_path};
@@ -213,6 +216,34 @@ pub(super) fn restore_complete_backup(backup: &Path, invocation: &Invocation<'_>
         invocation.options.rename,
         invocation,
     )
+}
+
+/// Returns the refusal to choose the backup `latest`, which lacks blocks of the skipped one `ahead`.
+pub(super) fn outdated_backup_failure(
+    latest: &Path,
+    ahead: &SkippedBackup,
+    invocation: &Invocation<'_>,
+) -> Failure {
+    let blocks = match ahead.later_blocks {
+        LaterBlocks::UpTo(number) => format!("has later blocks, up to block {number}"),
+        LaterBlocks::Possible | LaterBlocks::Absent => "may have later blocks".to_owned(),
+    };
+    let error = anyhow!(
+        "the latest usable backup is {}, but {} {blocks} (nothing was changed)",
+        latest.display(),
+        ahead.backup.display()
+    );
+    let rename = invocation.options.rename;
+    let keep = if matches!(ahead.cause, SkipCause::Corrupt | SkipCause::Unreadable) {
+        let text = "to keep the later blocks, restore another copy of their backup, or create a \
+                    recovery plan that takes them from the execution clients";
+        plan_hint(text, &[latest], invocation)
+    } else {
+        let text = "to keep the later blocks, name their backup:";
+        restore_hint(text, &ahead.backup, rename, invocation)
+    };
+    let text = "or, to go back on purpose, name the other backup:";
+    Failure::refused(error).hint(keep.followed_by(restore_hint(text, latest, rename, invocation)))
 }
 
 /// Returns the hint `text`, followed by the user's command with another `backup` and `rename`.

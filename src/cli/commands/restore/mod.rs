@@ -77,9 +77,10 @@ Exit status:
 pub(crate) struct Options {
     /// Backup to restore, a directory of backups, `latest`, or a .replaced-<time> directory.
     ///
-    /// From a directory of backups, the command selects the latest intact backup. `latest` does
-    /// the same for the directory in OP_CONDUCTOR_INIT_BACKUP_DIR. By default, a
-    /// .replaced-<time> directory is restored to its original location.
+    /// From a directory of backups, the command selects the latest one that is not corrupt, and
+    /// refuses if another one has later blocks. `latest` does the same for the directory in
+    /// OP_CONDUCTOR_INIT_BACKUP_DIR. By default, a .replaced-<time> directory is restored to its
+    /// original location.
     #[allow(clippy::doc_markdown, reason = "this comment is help text")]
     #[arg(long, value_name = "BACKUP")]
     backup_dir: PathBuf,
@@ -192,6 +193,9 @@ impl Options {
         report_skipped(&skipped);
         let (backups, complete) = match latest {
             LatestBackup::Restorable(backup) => return Ok((backup, skipped)),
+            LatestBackup::Outdated { latest, ahead } => {
+                return Err(hints::outdated_backup_failure(&latest, &ahead, invocation));
+            }
             LatestBackup::SplitByServer { backups, complete } => (backups, complete),
         };
         let error = anyhow!(

@@ -1,13 +1,17 @@
 //! The JSON output of `backups list`, `backups verify` and `backups prune`.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use serde::Serialize;
 
 use super::backup::ManifestJson;
 use super::path_string;
-use crate::backup::{AuditedBackup, BackupInfo, Catalog, OverdueBackup, PruneReport, Verified};
+use crate::backup::{
+    AuditedBackup, BackupInfo, Catalog, Cluster, OverdueBackup, PruneReport, Verified,
+};
 use crate::cli::failure::Verdict;
+use crate::raft::Server;
 use crate::report::Finding;
 use crate::verify::Counts;
 
@@ -16,16 +20,40 @@ use crate::verify::Counts;
 pub(crate) struct BackupListOutput<'a> {
     backup_dir: String,
     backups: Vec<&'a BackupInfo>,
-    /// The name of the latest backup that is not empty.
+    /// The name of the latest backup that is neither empty nor retired, if the cluster is certain.
     latest: Option<&'a str>,
+    clusters: Vec<ClusterJson<'a>>,
+    /// The servers that fail `--max-age`.
+    overdue: &'a [OverdueBackup],
 }
 
 impl<'a> BackupListOutput<'a> {
-    pub(crate) fn new(catalog: &'a Catalog) -> Self {
+    pub(crate) fn new(catalog: &'a Catalog, overdue: &'a [OverdueBackup]) -> Self {
+        let latest = catalog.latest().unwrap_or_default();
         BackupListOutput {
             backup_dir: path_string(&catalog.directory),
             backups: catalog.entries.iter().map(|entry| &entry.info).collect(),
-            latest: catalog.latest().map(|entry| entry.info.name.as_str()),
+            latest: latest.map(|entry| entry.info.name.as_str()),
+            clusters: catalog.clusters().iter().map(ClusterJson::new).collect(),
+            overdue,
+        }
+    }
+}
+
+/// A cluster that has backups in a directory. Backups are given by their names.
+#[derive(Serialize)]
+struct ClusterJson<'a> {
+    members: &'a [Arc<Server>],
+    latest: &'a str,
+    most_advanced: &'a str,
+}
+
+impl<'a> ClusterJson<'a> {
+    fn new(cluster: &Cluster<'a>) -> Self {
+        ClusterJson {
+            members: cluster.members,
+            latest: &cluster.latest().info.name,
+            most_advanced: &cluster.most_advanced.info.name,
         }
     }
 }

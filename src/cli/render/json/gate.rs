@@ -23,7 +23,7 @@ pub(crate) struct GateOutput<'a> {
     pub(crate) state_dir: Option<Cow<'a, str>>,
     /// A description of the tested state, such as "the sample cluster".
     pub(crate) state: String,
-    /// How the state was built, if the latest backup holds no quorum.
+    /// How the state was built, if the latest backup lacks a voter.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) built_from: Option<&'a BackupUse>,
     /// The time at which the tested backup was created, if the state is from a backup.
