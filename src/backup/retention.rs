@@ -31,6 +31,7 @@ use super::error::Error;
 use super::names::Naming;
 use crate::durable::{self, AtomicCreate};
 use crate::report::{Progress, with_sources};
+use crate::state::origin::BACKUP_NAME_PREFIX;
 
 /// The default time to wait for another process, which holds the lock while it verifies backups.
 const PRUNE_LOCK_TIMEOUT: Duration = Duration::from_mins(10);
@@ -80,7 +81,8 @@ impl fmt::Debug for PruneOptions<'_> {
 pub struct PruneReport {
     /// The removed backups, oldest first for each set of servers.
     pub removed: Vec<String>,
-    /// The backups that should have been removed but could not be, each with the reason.
+    /// The backups that should have been removed but could not be, each with the reason. A backup
+    /// that an earlier run has partly deleted has a hidden name.
     pub not_removed: BTreeMap<String, String>,
     /// The kept backups, oldest first for each set of servers.
     pub kept: Vec<String>,
@@ -210,10 +212,25 @@ pub fn prune<'a>(
     progress.begin_phase("verifying and pruning");
     let mut report = plan_until_unchanged(directory, &options)?;
     if dry_run {
-        report.cleaned = AtomicCreate::list_abandoned(directory)?;
+        let mut cleaned = BTreeSet::from_iter(AtomicCreate::list_abandoned(directory)?);
+        cleaned.extend(AtomicCreate::list_remainders(
+            directory,
+            BACKUP_NAME_PREFIX,
+        )?);
+        report.cleaned = Vec::from_iter(cleaned);
         return Ok(report);
     }
     report.cleaned = AtomicCreate::remove_abandoned(directory)?;
+    // No listing shows a partly deleted backup, so every run reports one that it cannot remove.
+    for name in AtomicCreate::list_remainders(directory, BACKUP_NAME_PREFIX)? {
+        match AtomicCreate::remove_remainder(directory, &name) {
+            Ok(()) => report.cleaned.push(name),
+            Err(error) => {
+                report.not_removed.insert(name, with_sources(&error));
+            }
+        }
+    }
+    report.cleaned.sort();
     for name in std::mem::take(&mut report.removed) {
         match remove_backup(directory, &name) {
             Ok(()) => report.removed.push(name),

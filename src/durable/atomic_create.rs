@@ -177,7 +177,8 @@ impl AtomicCreate {
     }
 
     /// Removes the entry `name` from `directory` atomically. A crash leaves either the complete
-    /// entry, or a hidden remainder that counts as an abandoned stage.
+    /// entry, or a hidden remainder that counts as an abandoned stage. After an error, the entry has
+    /// its name again unless a part of it was deleted.
     pub(crate) fn remove_published(directory: &Path, name: &str) -> Result<(), Error> {
         let mut disk = Disk::default();
         let parent = open_directory(directory)?;
@@ -196,8 +197,45 @@ impl AtomicCreate {
         let hidden_name = format!("{HIDDEN_PREFIX}{name}");
         let hidden = EntryRef::new(&parent, &hidden_name);
         disk.rename_no_replace(entry, hidden)?;
-        disk.sync_directory(&parent)?;
-        disk.remove_tree(hidden)
+        let mut removed_count = 0;
+        let result = disk
+            .sync_directory(&parent)
+            .and_then(|()| disk.remove_tree_counting(hidden, &mut removed_count));
+        if result.is_err() && removed_count == 0 {
+            // If this fails too, the entry is a remainder, which the next run reports.
+            let _ = disk
+                .rename_no_replace(hidden, entry)
+                .and_then(|()| disk.sync_directory(&parent));
+        }
+        result
+    }
+
+    /// Returns the names of the hidden remainders that [`Self::remove_published`] has left of entries
+    /// whose names begin with `prefix`, whoever owns them.
+    pub(crate) fn list_remainders(directory: &Path, prefix: &str) -> Result<Vec<String>, Error> {
+        let hidden_prefix = format!("{HIDDEN_PREFIX}{prefix}");
+        let mut names = Vec::new();
+        for (name, file_type) in open_directory(directory)?.entries()? {
+            if file_type == FileType::Directory && has_prefix(&name, &hidden_prefix) {
+                names.push(name.to_string_lossy().into_owned());
+            }
+        }
+        Ok(names)
+    }
+
+    /// Removes one of [`Self::list_remainders`]. Another process may be removing it too, so a file
+    /// that disappears is no error.
+    pub(crate) fn remove_remainder(directory: &Path, name: &str) -> Result<(), Error> {
+        let parent = open_directory(directory)?;
+        match Disk::default().remove_tree(EntryRef::new(&parent, name)) {
+            Err(error)
+                if error.has_io_kind(io::ErrorKind::NotFound)
+                    || error.has_io_kind(io::ErrorKind::StaleNetworkFileHandle) =>
+            {
+                Ok(())
+            }
+            result => result,
+        }
     }
 }
 

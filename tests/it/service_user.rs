@@ -60,6 +60,39 @@ const SERVICE_COMMANDS: &str = "$SERVICE generate $CLUSTER --if-absent --only a
 
 #[test]
 #[ignore = "extended: needs root"]
+fn backup_that_the_service_user_cannot_remove_is_reported_by_every_run() {
+    const OLD: &str = "backups/raft-backup-20200101-000000";
+    const HIDDEN: &str = "backups/.op-conductor-init~new-raft-backup-20200101-000000";
+    const PRUNE: &str = "$SERVICE backups prune backups --keep 1";
+    // If only a part belongs to root, the rest is deleted first or later, by the order of the entries.
+    for owned_by_root in ["", "/b"] {
+        let host = Host::new();
+        host.expect(0, "$SERVICE backup state backups");
+        host.expect(
+            0,
+            &format!("mv backups/* {OLD}; sleep 1; $SERVICE backup state backups"),
+        );
+        host.expect(
+            0,
+            &format!("chown -R 0:0 {OLD}{owned_by_root}; chmod -R a+rX {OLD}"),
+        );
+        for _ in 0..2 {
+            host.run(PRUNE)
+                .expect_exit(2)
+                .expect_in_stdout("raft-backup-20200101-000000");
+        }
+        if owned_by_root.is_empty() {
+            host.expect(0, &format!("$SERVICE backups verify {OLD}"));
+            // Release 0.14.0 left such a backup under its hidden name.
+            host.expect(2, &format!("mv {OLD} {HIDDEN}; {PRUNE}"));
+        }
+        host.expect(0, "./tool backups prune backups --keep 1");
+        host.expect(0, "test $(ls -A backups | wc -l) = 1");
+    }
+}
+
+#[test]
+#[ignore = "extended: needs root"]
 fn unreadable_directory_blocks_only_if_it_is_named_after_a_member() {
     let host = Host::new();
     host.expect(0, "mkdir -pm 700 state/certs state/restic/snapshots");
