@@ -12,6 +12,7 @@ use super::error::Error;
 use super::manifest::{Layout, MANIFEST_FILE, Manifest, SUMS_FILE};
 use super::names::{backup_name, candidate_names, holds_live_state};
 use super::open::{Backup, BackupFormat};
+use super::reserve::Reserve;
 use super::writer::{BackupWriter, STAGED_DIR, estimate_backup_len};
 use super::{BACKUP_DIR_MODE, METADATA_FILE_MODE};
 use crate::durable::{self, AtomicCreate, Directory, Flock, IoError, Presence, presence, sha256};
@@ -37,6 +38,8 @@ pub struct NewBackup {
     pub left_out: Vec<PathBuf>,
     /// Whether the servers were receiving blocks.
     pub(crate) activity: StateActivity,
+    /// The file systems of the servers.
+    pub(crate) reserve: Reserve,
 }
 
 /// Creates a new backup in `backup_dir`. `state_dir` is a server's directory, or a directory that
@@ -100,7 +103,8 @@ pub fn backup<'a>(
     check_databases_not_replaced(&server_dirs)?;
 
     let total_len = server_dirs.iter().map(estimate_backup_len).sum();
-    let output = begin_output(destination.directory, destination.format, total_len)?;
+    let reserve = Reserve::new(&server_dirs);
+    let output = begin_output(destination, total_len, &reserve)?;
 
     let mut writer = BackupWriter::new(output, empty_manifest(&state_dirs, &sources), progress);
     if let Some(cluster_file) = find_cluster_file(&sources)? {
@@ -121,7 +125,7 @@ pub fn backup<'a>(
 
     let (output, mut manifest) = writer.finish();
     manifest.head_timestamps = head_timestamps(&report.nodes);
-    let path = publish(output, &manifest, destination, progress)?;
+    let path = publish(output, &manifest, destination, &reserve, progress)?;
     let left_out = sources.iter().flat_map(find_excluded_files).collect();
     let activity = StateActivity::new(&report.nodes, manifest.created);
     Ok(NewBackup {
@@ -130,6 +134,7 @@ pub fn backup<'a>(
         findings: report.findings,
         left_out,
         activity,
+        reserve,
     })
 }
 
@@ -232,12 +237,13 @@ fn check_databases_not_replaced(server_dirs: &[StateDir]) -> Result<(), Error> {
 
 /// Creates the stage for a backup of `total_len` bytes, and checks that there is space for it.
 fn begin_output(
-    backup_dir: &Path,
-    format: BackupFormat,
+    destination: Destination<'_>,
     total_len: u64,
+    reserve: &Reserve,
 ) -> Result<AtomicCreate, Error> {
+    let backup_dir = destination.directory;
     let mut output = AtomicCreate::begin(backup_dir)?;
-    let needed = match format {
+    let needed = match destination.format {
         BackupFormat::Directory => total_len,
         // An archive is packed from the directory, so both exist at the same time.
         BackupFormat::Archive => total_len.saturating_mul(2),
@@ -247,6 +253,7 @@ fn begin_output(
         needed,
         free,
     })?;
+    reserve.check_directory(backup_dir, needed)?;
     output.create_dir(STAGED_DIR, BACKUP_DIR_MODE)?;
     Ok(output)
 }
@@ -281,6 +288,7 @@ fn publish(
     mut output: AtomicCreate,
     manifest: &Manifest,
     destination: Destination<'_>,
+    reserve: &Reserve,
     progress: &dyn Progress,
 ) -> Result<PathBuf, Error> {
     let manifest_bytes = manifest.encode();
@@ -305,6 +313,8 @@ fn publish(
         }
     };
 
+    // The size was only estimated, and the servers may have written meanwhile.
+    reserve.check_directory(destination.directory, 0)?;
     progress.begin_phase("syncing");
     if Backup::open(&output.path().join(staged_name))?.manifest() != manifest {
         return Err(Error::NotSound {

@@ -72,6 +72,16 @@ impl StagedArchive {
         Ok(StagedArchive { file, backup })
     }
 
+    /// Fails if `stream` is a file beside the state, and the archive would use up the reserve there.
+    pub(crate) fn check_reserve(&self, stream: &File) -> Result<(), Error> {
+        let metadata = self.file.metadata();
+        let len = metadata
+            .map_err(IoError::context("inspecting", &self.backup.path))?
+            .len();
+        let reserve = &self.backup.reserve;
+        reserve.check_stream(stream, Path::new("standard output"), len)
+    }
+
     /// Writes the archive to `stream`. A regular file is also synced, if its file system can do that.
     pub(crate) fn write_to(&mut self, stream: &mut File) -> io::Result<()> {
         if !stream.metadata()?.is_file() {
@@ -96,6 +106,10 @@ impl From<Error> for StagingError {
                 path: std::env::temp_dir(),
                 needed,
                 free,
+            }),
+            Error::NoReserve { remaining, .. } => StagingError::Backup(Error::NoReserve {
+                path: std::env::temp_dir(),
+                remaining,
             }),
             Error::Inside { state_dir, .. } => StagingError::TempDirInsideState {
                 temp_dir: std::env::temp_dir(),

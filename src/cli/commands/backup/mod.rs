@@ -63,7 +63,8 @@ Exit status:
   1  the backup was created, but `backups verify` would reject it; or refused:
      Raft cannot start from the state, another command is modifying it, or a
      running server's databases were replaced
-  2  failed: invalid usage, a full disk, a broken pipe or an I/O error";
+  2  failed: invalid usage, a broken pipe, an I/O error, or a full disk. On the
+     file system of the state, a backup must leave 16 MiB free";
 
 /// Back up the Raft state of one or more servers, and verify the backup
 ///

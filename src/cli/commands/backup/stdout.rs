@@ -8,7 +8,7 @@ use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use anyhow::anyhow;
 
 use super::{Options, backup_failure, refusal_with_findings};
-use crate::backup::{NewBackup, StagedArchive, StagingError};
+use crate::backup::{Error, NewBackup, StagedArchive, StagingError};
 use crate::cli::failure::{Failure, upload_hint};
 use crate::cli::render::interruption;
 use crate::cli::render::progress::{ProgressBar, with_spinner};
@@ -28,6 +28,7 @@ impl Options {
             &ProgressBar::bytes("backup"),
         )
         .map_err(staging_failure)?;
+        archive.check_reserve(&stdout)?;
 
         // Unlike for a report, a closed pipe is an error here.
         with_spinner("writing the archive", || archive.write_to(&mut stdout)).map_err(|error| {
@@ -78,6 +79,8 @@ fn write_failure(error: io::Error) -> Failure {
 
 fn staging_failure(error: StagingError) -> Failure {
     match error {
+        StagingError::Backup(error @ Error::NoReserve { .. }) => Failure::new(error)
+            .hint("set the environment variable TMPDIR to a directory on another disk"),
         StagingError::Backup(error) => backup_failure(error),
         StagingError::TempDirInsideState { .. } => Failure::refused(error)
             .hint("set the environment variable TMPDIR to a directory outside the state directory"),
