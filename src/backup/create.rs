@@ -13,13 +13,14 @@ use super::manifest::{Layout, MANIFEST_FILE, Manifest, SUMS_FILE};
 use super::names::{backup_name, candidate_names, holds_live_state};
 use super::open::{Backup, BackupFormat};
 use super::reserve::Reserve;
+use super::state_in_use::check_state_is_in_use;
 use super::writer::{BackupWriter, STAGED_DIR, estimate_backup_len};
 use super::{BACKUP_DIR_MODE, METADATA_FILE_MODE};
 use crate::durable::{self, AtomicCreate, Directory, Flock, IoError, Presence, presence, sha256};
 use crate::host::Processes;
-use crate::report::{Finding, Progress, Severity};
+use crate::report::{Finding, FindingId, Progress, Severity};
 use crate::state::origin::real_locations;
-use crate::state::{CLUSTER_FILE, PathKind, ServerDirs, StateDir, dir};
+use crate::state::{CLUSTER_FILE, PathKind, ServerDirs, StateDir, Validity, dir};
 use crate::verify::check_unmounted_volumes;
 
 /// The name of the archive in the stage.
@@ -32,7 +33,8 @@ pub struct NewBackup {
     pub path: PathBuf,
     /// The description of the backup's content.
     pub manifest: Manifest,
-    /// The findings that did not prevent the backup.
+    /// The findings that did not prevent the backup. If one is an error, the backup is invalid, or is
+    /// not of the state that op-conductor uses.
     pub findings: Vec<Finding>,
     /// The files that were not copied, because they are not part of Raft's state.
     pub left_out: Vec<PathBuf>,
@@ -40,6 +42,15 @@ pub struct NewBackup {
     pub(crate) activity: StateActivity,
     /// The file systems of the servers.
     pub(crate) reserve: Reserve,
+}
+
+impl NewBackup {
+    /// Returns whether the backup passes verification, whether or not its state is the one in use.
+    pub(crate) fn is_valid(&self) -> bool {
+        let mut findings = self.findings.clone();
+        findings.retain(|finding| !finding.is(FindingId::BackupOfAbandonedState));
+        Validity::new(&findings).passes()
+    }
 }
 
 /// Creates a new backup in `backup_dir`. `state_dir` is a server's directory, or a directory that
@@ -126,6 +137,8 @@ pub fn backup<'a>(
     let (output, mut manifest) = writer.finish();
     manifest.head_timestamps = head_timestamps(&report.nodes);
     let path = publish(output, &manifest, destination, &reserve, progress)?;
+    // This follows the publication, because it may wait for another volume or for a name server.
+    report.add(check_state_is_in_use(&manifest, &server_dirs));
     let left_out = sources.iter().flat_map(find_excluded_files).collect();
     let activity = StateActivity::new(&report.nodes, manifest.created);
     Ok(NewBackup {

@@ -16,7 +16,6 @@ use super::error::Error;
 use super::open::BackupFormat;
 use crate::durable::{IoError, open_file, temp_dir};
 use crate::report::{Finding, Progress};
-use crate::state::Validity;
 
 /// A verified archive that has no name, so that the kernel frees it however the process ends.
 pub(crate) struct StagedArchive {
@@ -45,7 +44,7 @@ impl StagedArchive {
     /// removes what killed processes have left there.
     ///
     /// # Errors
-    /// Unlike a backup to a directory, this fails for any finding of severity error. In a
+    /// Unlike a backup to a directory, this fails if the archive is not valid. In a
     /// directory, `backups prune` keeps the latest valid backup, but nothing protects that backup
     /// at the other end of a stream.
     pub(crate) fn create(
@@ -60,7 +59,7 @@ impl StagedArchive {
             ..BackupFormat::Archive.into()
         };
         let backup = backup(state_dir, stage.path(), options, lock_timeout, progress)?;
-        if !Validity::new(&backup.findings).passes() {
+        if !backup.is_valid() {
             return Err(StagingError::Invalid {
                 findings: backup.findings,
             });

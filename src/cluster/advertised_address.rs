@@ -10,6 +10,7 @@ use std::fmt;
 use std::net::IpAddr;
 
 use super::address::{is_loopback, split_host_port};
+use super::reachability::is_same_endpoint;
 use crate::raft::Server;
 
 /// The fix for a [`LoopbackAddress`], which takes effect at the next start of op-conductor.
@@ -122,6 +123,24 @@ fn has_other_host(id: &str, members: &[&Server], network: &impl HostNetwork) -> 
             .any(|ip| ip.is_loopback() || server_ips.contains(ip) || network.is_own_address(*ip));
         !ips.is_empty() && !may_share_host
     })
+}
+
+/// Returns whether two addresses have the same port, and hosts that are equal or have an IP address in
+/// common. A server that has bootstrapped itself is stored with the IP address of its advertised name.
+pub(crate) fn resolve_to_same_endpoint(a: &str, b: &str, network: &impl HostNetwork) -> bool {
+    if is_same_endpoint(a, b) {
+        return true;
+    }
+    let (Ok((_, port_of_a)), Ok((_, port_of_b))) = (split_host_port(a), split_host_port(b)) else {
+        return false;
+    };
+    if port_of_a != port_of_b {
+        return false;
+    }
+    let ips_of_b = resolve_address(b, network);
+    resolve_address(a, network)
+        .iter()
+        .any(|ip| ips_of_b.contains(ip))
 }
 
 /// Returns the IP addresses of the host in `address`, or none if they are unknown.

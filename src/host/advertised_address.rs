@@ -12,6 +12,7 @@ use super::processes::Processes;
 use super::resolver::NameResolver;
 use crate::cluster::{
     HostNetwork, LOOPBACK_ADDRESS_HINT, LOOPBACK_LISTENER_HINT, LoopbackAddress, LoopbackListener,
+    resolve_to_same_endpoint,
 };
 use crate::raft::Configuration;
 
@@ -60,6 +61,18 @@ impl ConductorProcess {
     /// if it started now.
     pub(crate) fn find_loopback_fault(&self, members: &Configuration) -> Option<LoopbackFault> {
         find_loopback_fault(&self.id, &self.flags, &self.root, members)
+    }
+
+    /// Returns whether this op-conductor advertises the Raft address `address`, or another name for it.
+    pub(super) fn advertises(&self, address: &str) -> bool {
+        // op-conductor listens on loopback by default. (op-conductor/flags/flags.go)
+        let port = self.flags.get("consensus.port").unwrap_or_default();
+        let advertised = self
+            .flags
+            .advertised_address()
+            .unwrap_or_else(|| format!("127.0.0.1:{port}"));
+        let resolver = NameResolver::from_root(&self.root, QUERY_TIMEOUT);
+        resolve_to_same_endpoint(&advertised, address, &resolver)
     }
 }
 

@@ -12,6 +12,7 @@ mod evicted_volume;
 #[cfg(test)]
 mod fake_proc;
 mod file_probe;
+mod moved_server;
 mod moved_stores;
 mod name_follower;
 mod open_stores;

@@ -225,6 +225,31 @@ failed_backup_is_followed_by_pruning() {
     on_host 1 systemctl daemon-reload
 }
 
+# The job must follow op-conductor to another storage directory, and must fail if it names the former one.
+backup_service_saves_the_state_in_use() {
+    local settings=/etc/op-conductor/op-conductor.env moved=/var/lib/op-conductor-moved
+    on_host 3 systemctl stop op-conductor
+    on_host 3 cp -a "$STATE_DIR" "$moved"
+    on_host 3 sed -i.original "s|=$STATE_DIR\$|=$moved|" "$settings"
+    on_host 3 systemctl start op-conductor
+    wait_until follows_initial_leader 3
+    on_host 3 systemctl start op-conductor-backup
+    expect_equal "$moved" "$(on_host 3 op-conductor-init backups list "$BACKUP_DIR" --json | jq -r '.backups[-1].source')"
+
+    # Without the file, the service backs up the default directory.
+    on_host 3 rm "$settings"
+    expect_status 1 on_host 3 systemctl start op-conductor-backup
+    expect_equal 2 "$(list_backups 3 | wc -l)"
+    expect_contains BACKUP-009 "$(on_host 3 journalctl --unit=op-conductor-backup --no-pager)"
+
+    on_host 3 systemctl stop op-conductor
+    on_host 3 mv "$settings.original" "$settings"
+    on_host 3 sh -ec "rm -r $STATE_DIR/sequencer-3 && mv $moved/sequencer-3 $STATE_DIR && rm -r $moved"
+    on_host 3 systemctl reset-failed
+    on_host 3 systemctl start op-conductor
+    wait_until follows_initial_leader 3
+}
+
 backup_that_hangs_fails_and_deletes_nothing() {
     local backups drop_in=/etc/systemd/system/op-conductor-backup.service.d
     expect_equal 1h "$(on_host 1 systemctl show --value --property=TimeoutStartUSec op-conductor-backup)"
@@ -627,6 +652,7 @@ for scenario in \
     backup_service_copies_a_running_server \
     backup_service_keeps_the_latest_14_backups \
     failed_backup_is_followed_by_pruning \
+    backup_service_saves_the_state_in_use \
     backup_that_hangs_fails_and_deletes_nothing \
     timer_makes_up_for_a_missed_backup \
     offsite_backup_reaches_another_host \

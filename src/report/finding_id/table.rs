@@ -61,6 +61,7 @@ finding_ids! {
     BackupFromGoTool = "BACKUP-006", BackupMetadata, Other;
     BackupSourceCorrupt = "BACKUP-007", BackupMetadata, Other;
     BackupCopyChanged = "BACKUP-008", BackupMetadata, Other;
+    BackupOfAbandonedState = "BACKUP-009", Host, Other;
 
     EmptyFile = "BOLT-001", BoltContent, Unreadable;
     NoValidMeta = "BOLT-002", BoltContent, UnreadableAndStartFails;

@@ -110,7 +110,7 @@ fn systemd_service_uploads_safely() {
         .lines()
         .find_map(|line| line.strip_prefix("ExecStart=/usr/local/bin/"))
         .unwrap()
-        .replace("/var/lib/op-conductor", "state");
+        .replace("${OP_CONDUCTOR_RAFT_STORAGE_DIR}", "state");
     let deploy_dir = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/systemd");
     assert_uploads_safely(&format!("'{deploy_dir}'/{command}"));
 }

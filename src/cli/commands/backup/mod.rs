@@ -59,10 +59,11 @@ report goes to standard error. Nothing is written if the state has an error.
 In a pipe, use `set -o pipefail`, and rename the upload only after it succeeded.
 
 Exit status:
-  0  the backup is complete and verified
-  1  the backup was created, but `backups verify` would reject it; or refused:
-     Raft cannot start from the state, another command is modifying it, or a
-     running server's databases were replaced
+  0  the backup was created and verified
+  1  the backup was created, but `backups verify` would reject it, or the server
+     runs on another directory of this host; or refused: Raft cannot start from
+     the state, another command is modifying it, or a running server's databases
+     were replaced
   2  failed: invalid usage, a broken pipe, an I/O error, or a full disk. On the
      file system of the state, a backup must leave 16 MiB free";
 
@@ -109,7 +110,11 @@ impl Options {
                 "note: {path} is not Raft state and was not backed up"
             ));
         }
+        let mut findings = created.findings.iter();
+        let is_abandoned = findings.any(|finding| finding.is(FindingId::BackupOfAbandonedState));
         match &created.activity {
+            // The finding names the cause, at which the warnings can only guess.
+            _ if is_abandoned => {}
             StateActivity::Unused => warn_even_if_quiet(format_args!("warning: {UNUSED_STATE}")),
             StateActivity::Stale(ids) => warn_even_if_quiet(format_args!(
                 "warning: the latest block of {} is more than a day old. Unless the chain is \

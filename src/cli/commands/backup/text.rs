@@ -24,6 +24,11 @@ pub(super) fn render(backup: &NewBackup, verdict: Verdict) -> String {
     let summary = format!("backed up {server_count} to {destination}");
     let mut text = if verdict == Verdict::Passed {
         result_line(findings.result_word(), &summary)
+    } else if backup.is_valid() {
+        result_line(
+            ResultWord::Failed,
+            &format!("{summary}, but op-conductor uses another directory"),
+        )
     } else {
         result_line(
             ResultWord::Failed,
@@ -34,7 +39,7 @@ pub(super) fn render(backup: &NewBackup, verdict: Verdict) -> String {
 
     let file_count = pluralize(manifest.files.len() as u64, "file", "files");
     let size = format_bytes(manifest.total_size());
-    if verdict == Verdict::Passed {
+    if backup.is_valid() {
         text += &format!("Copied and verified {file_count} ({size}).\n");
     } else {
         text += &paragraph(&format!(

@@ -12,7 +12,7 @@ use crate::report::Finding;
 pub(crate) struct BackupOutput<'a> {
     /// The path of the new backup, or `-` for stdout.
     backup: String,
-    /// Whether the backup passes `backups verify`.
+    /// Whether the backup passes `backups verify`, and is of the state that op-conductor uses.
     verdict: Verdict,
     manifest: ManifestJson<'a>,
     findings: &'a [Finding],
