@@ -59,6 +59,13 @@ impl Site<'_> {
             let situation = "situation: a retired host has a rival head";
             self.world().count(situation.to_owned(), 1);
         }
+        let verified = self.run(&format!("verify {UPLOAD_DIR}"));
+        let checked = verified.json["nodes"].to_string();
+        self.check(
+            "backups: verify refuses with the plan, and never checks a retired host",
+            !checked.contains(&retired_backup)
+                && checked.contains(&current_backup) == planned_head(&plan).is_some(),
+        );
         if (is_retired_last || has_rival_head) && planned_head(&plan).is_none() {
             let error = text(&plan.json["error"]["message"]);
             self.check(

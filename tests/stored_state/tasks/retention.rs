@@ -228,6 +228,10 @@ fn restore_latest(world: &mut World, mut backups: Vec<Backup>) {
         world.check(rule, world.holds("restored", &restored.disks));
         check_choice(world, &backups, &[restored], &restore);
     }
+    // Exemption: an unreadable backup does not show its blocks.
+    if !has_unreadable_backup {
+        check_later_blocks(world, &backups, restored, &restore);
+    }
 
     let plan = world.run("recover plan all");
     let inputs = plan.json["plan"]["inputs"].to_string();
@@ -237,6 +241,15 @@ fn restore_latest(world: &mut World, mut backups: Vec<Backup>) {
     let planned: Vec<&Backup> = planned.collect();
     if !planned.is_empty() {
         check_choice(world, &backups, &planned, &plan);
+        if let Some(head) = planned_head(&plan)
+            && !has_unreadable_backup
+        {
+            let keeps_blocks = head.number >= best_height(world, &backups, planned[0]);
+            world.check(
+                "recover: discarding a block of a skipped backup needs RECOVER-003",
+                keeps_blocks || plan.refused_by().contains("RECOVER-003"),
+            );
+        }
         if let Some(restored) = restored {
             let rule = "backups: restore and recover plan choose the same backup";
             world.check(rule, inputs.contains(&restored.name));
@@ -261,6 +274,46 @@ fn restore_latest(world: &mut World, mut backups: Vec<Backup>) {
     }
 }
 
+/// Checks that `restore` has left no acknowledged block behind, or has named a backup that can be
+/// restored instead.
+fn check_later_blocks(
+    world: &mut World,
+    backups: &[Backup],
+    restored: Option<&Backup>,
+    outcome: &Outcome,
+) {
+    if let Some(restored) = restored {
+        let heights = restored.disks.iter().map(|disk| restored.height(&disk.id));
+        world.check(
+            "restore: no acknowledged block of a skipped backup is discarded",
+            heights.max().flatten() >= Some(best_height(world, backups, restored)),
+        );
+    } else if text(&outcome.json["error"]["message"]).contains("later blocks") {
+        let hint = text(&outcome.json["error"]["hint"]);
+        let command = hint.lines().last().unwrap().trim();
+        let command = command.trim_start_matches("op-conductor-init ");
+        let named = world.run_and_accept(&format!("{command} --dry-run"), &["GUARD-005"]);
+        world.check(
+            "restore: a backup that it refuses to choose can be named",
+            named.is_success() || !named.refused_by().is_empty(),
+        );
+    }
+}
+
+/// Returns the highest acknowledged block in any valid backup of the cluster of `chosen`.
+fn best_height(world: &World, backups: &[Backup], chosen: &Backup) -> u64 {
+    let mut best = 0;
+    for backup in backups {
+        if backup.is_corrupt || backup.is_foreign() != chosen.is_foreign() {
+            continue;
+        }
+        for disk in backup.valuable_disks(world) {
+            best = best.max(backup.height(&disk.id).unwrap());
+        }
+    }
+    best
+}
+
 /// Returns whether the command's error names a backup of each cluster.
 fn is_refused_for_two_clusters(outcome: &Outcome, backups: &[Backup]) -> bool {
     let error = text(&outcome.json["error"]["message"]);
@@ -280,14 +333,11 @@ fn names(outcome: &Outcome, backup: &Backup) -> bool {
 /// Checks the backups that a command has chosen against those that it has passed over.
 fn check_choice(world: &mut World, backups: &[Backup], chosen: &[&Backup], outcome: &Outcome) {
     let is_foreign = chosen[0].is_foreign();
-    let mut best_height = 0;
+    let best_height = best_height(world, backups, chosen[0]);
     let mut best_named_height = 0;
     for backup in backups {
         if backup.is_corrupt || backup.is_foreign() != is_foreign {
             continue;
-        }
-        for disk in backup.valuable_disks(world) {
-            best_height = best_height.max(backup.height(&disk.id).unwrap());
         }
         if names(outcome, backup) {
             for disk in &backup.disks {
