@@ -9,9 +9,9 @@ use crate::common::state::{V3_PAYLOAD, create_test_cluster};
 use crate::common::{temp_dir, write_executable};
 
 /// Runs the command that follows `docker compose --progress quiet run --rm -T`.
-const DOCKER: &str = "#!/bin/sh\nshift 6\nexec \"$@\"\n";
+pub(super) const DOCKER: &str = "#!/bin/sh\nshift 6\nexec \"$@\"\n";
 
-fn checklist_script() -> String {
+pub(super) fn checklist_script() -> String {
     let guide = fs::read_to_string("docs/guides/checklist.md").unwrap();
     let mut blocks = guide
         .split("```")

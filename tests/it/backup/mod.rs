@@ -1,5 +1,6 @@
 //! Tests of `backup` and `backups`, and the fixtures that they share.
 
+mod agreement;
 mod catalog;
 mod create;
 mod destinations;
@@ -7,18 +8,23 @@ pub(crate) mod finding_ids;
 #[cfg(target_os = "linux")]
 mod interruption;
 mod jobs;
+mod later_blocks;
 mod list;
 mod max_age;
 mod passes;
 mod prune;
 mod quiet;
 mod refusals;
+#[cfg(target_os = "linux")]
+mod reserve;
 mod result_word;
 mod retention;
 mod running_log;
 mod running_servers;
 mod selection;
 mod standard_output;
+#[cfg(target_os = "linux")]
+mod state_in_use;
 mod upload;
 mod verify;
 mod verify_many;
