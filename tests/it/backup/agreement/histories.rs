@@ -13,7 +13,7 @@ use super::answers::{
     Choice, ask_for_choices, ask_for_clusters, ask_for_overdue, column, overdue_ids,
 };
 use super::model::{ClusterModel, find_clusters, newest_valid_versions};
-use super::site::{Disk, Site, Uploads};
+use super::site::{Disk, Site, Uploads, addresses};
 use crate::common::{SplitMix, env_number, for_each_concurrently};
 
 /// The hours at which the nights begin. The uploads of a night take at most 12 hours.
@@ -377,8 +377,17 @@ impl History {
         if let Some(gate) = choices.get("gate") {
             let context = format!("{}{}", self.trace, gate.output);
             assert!(has_corruption || !gate.backups.is_empty(), "{context}");
-            if let Some(members) = &gate.members {
-                assert_eq!(*members, cluster.members, "{context}");
+            // A wrong date can hide the only backup with the present members. `gate` then names it.
+            if let Some(members) = &gate.members
+                && *members != cluster.members
+            {
+                let mut backups = cluster.backups.iter();
+                let is_named = backups.any(|backup| {
+                    addresses(&backup.disks[0].members) == cluster.members
+                        && backup.date < NIGHTS[0]
+                        && gate.output.stderr.contains(&backup.name)
+                });
+                assert!(is_named, "{context}");
             }
         }
     }
