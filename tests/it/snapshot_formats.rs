@@ -158,19 +158,19 @@ fn recovery_continues_on_the_block_after_an_empty_snapshot() {
 fn salvage_rebuilds_the_missing_file_of_an_empty_snapshot() {
     let workspace = written_by_v0_9_9("empty-snapshot-and-blocks");
     let dir = workspace.path();
-    let snapshot = first_path_in(&dir.join("state/a/snapshots"));
+    let snapshot = first_path_in(dir.join("state/a/snapshots"));
     fs::remove_file(snapshot.join("state.bin")).unwrap();
     verify(dir, "state/a", 1);
 
     run_line(dir, "salvage state/a --output-dir salvaged").expect_exit(0);
-    let rebuilt = first_path_in(&dir.join("salvaged/a/snapshots")).join("state.bin");
+    let rebuilt = first_path_in(dir.join("salvaged/a/snapshots")).join("state.bin");
     assert_eq!(fs::read(rebuilt).unwrap(), b"");
 }
 
 #[test]
 fn truncated_snapshot_is_not_taken_for_an_empty_one() {
     let dir = written_by_v0_9_9("snapshot-with-block");
-    let snapshot = first_path_in(&dir.path().join("state/a/snapshots"));
+    let snapshot = first_path_in(dir.path().join("state/a/snapshots"));
     fs::write(snapshot.join("state.bin"), "").unwrap();
     let report = verify(dir.path(), "state/a", 1);
     assert_eq!(problem_ids(&report), ["SNAP-003", "SNAP-004", "SNAP-010"]);

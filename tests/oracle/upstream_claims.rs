@@ -43,7 +43,7 @@ const CLAIMS: [Claim; 19] = [
         code: "return nil, nil, ErrNoUnsafeHead",
     },
     Claim {
-        sentence: "the known releases of op-conductor ignore the entry, and do not log an error",
+        sentence: "the known releases of op-conductor ignore such an entry without an error",
         file: "op-conductor/consensus/raft_fsm.go",
         code: "bytes.NewReader(l.Data)); err != nil {\n\t\t\treturn err",
     },

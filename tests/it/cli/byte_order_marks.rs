@@ -46,7 +46,7 @@ fn write_inputs(dir: &Path) {
     ] {
         run_line(dir, line).expect_exit(0);
     }
-    fs::rename(first_path_in(&dir.join("backups")), dir.join("backup")).unwrap();
+    fs::rename(first_path_in(dir.join("backups")), dir.join("backup")).unwrap();
 }
 
 /// Runs `line` on a copy of `inputs` in which `file` has this `content`. Returns the exit status and
