@@ -1,12 +1,12 @@
 # Read docs/guides/kubernetes.md first. Then run: kubectl apply -k deploy/kubernetes
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-# Do not list the network policy here, because an upgrade could then cut a running chain off from its op-nodes.
 resources:
   - service.yaml
   - cluster.yaml
   - statefulset.yaml
-  - first-start.yaml
+  # Only a new cluster lists first-start, which includes network-policy. On a running cluster, a policy can cut the op-nodes off.
+  - first-start
   - backup.yaml
   - watcher-check.yaml
 # The guide says when to enable each of these components.

@@ -51,7 +51,7 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
-            # The jobs in first-start.yaml set this value to true, and then to false as soon as all pods are ready.
+            # The jobs in first-start/jobs.yaml set this value to true, and then to false as soon as all pods are ready.
             - name: OP_CONDUCTOR_INIT_GENERATE_FIRST_START
               valueFrom: { configMapKeyRef: { name: op-conductor-first-start, key: first-start, optional: true } }
           volumeMounts:

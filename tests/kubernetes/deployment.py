@@ -115,7 +115,6 @@ def require_cluster() -> None:
     require_single_sequencer()
     enable_components()
     try_manifests()
-    apply_network_policy()
     restart_followers()
     stop_sequencer()
     release_servers()
@@ -135,7 +134,7 @@ def try_manifests(exit_status: int = 0) -> None:
 
 
 def apply_network_policy() -> None:
-    guide.run("Start the cluster", "network-policy.yaml")
+    guide.run("Start the cluster", "kubernetes/network-policy")
 
 
 def restart_followers() -> None:
@@ -162,7 +161,9 @@ def release_servers() -> None:
 
 def complete_first_start() -> None:
     guide.run("Start the cluster", "run.sh status")
-    guide.run("Start the cluster", "first-start.yaml")
+    guide.run("Start the cluster", "- first-start")
+    rendered = kubectl("kustomize", str(MANIFESTS))
+    expect("kind: NetworkPolicy" in rendered and "kind: Job" not in rendered, "the manifests keep the policy without the jobs")
     expect(not is_marker_set(), "the first-start marker is cleared")
     wait_until_healthy()
     REUSE_MARKER.touch()

@@ -147,7 +147,6 @@ def retry_first_start() -> None:
     """A first start without the marker succeeds when it is retried. This cluster has none of the optional components."""
     deployment.require_single_sequencer()
     deployment.try_manifests()
-    deployment.apply_network_policy()
     deployment.restart_followers()
     deployment.stop_sequencer()
     kubectl("delete", "configmap", "op-conductor-first-start")
@@ -164,8 +163,6 @@ def first_start() -> None:
     deployment.require_single_sequencer()
     deployment.enable_components()
     deployment.try_manifests()
-    expect(not kubectl("get", "networkpolicy", "--output=name"), "the kustomization has no network policy")
-    deployment.apply_network_policy()
     expect_policy_selects_servers()
     deployment.restart_followers()
     deployment.stop_sequencer()
@@ -179,7 +176,7 @@ def first_start() -> None:
 
 
 def expect_policy_selects_servers() -> None:
-    labels = json.loads(kubectl("get", "networkpolicy/op-conductor", "--output=jsonpath={.spec.podSelector.matchLabels}"))
+    labels = json.loads(kubectl("get", "networkpolicy/op-conductor-ports", "--output=jsonpath={.spec.podSelector.matchLabels}"))
     selector = ",".join(f"{name}={value}" for name, value in labels.items())
     selected = kubectl("get", "pods", f"--selector={selector}", "--output=jsonpath={.items[*].metadata.name}").split()
     expect(selected == PODS, f"the network policy selects exactly the servers, but it selects {selected}")
@@ -472,7 +469,7 @@ def backup() -> None:
 def network_policy() -> None:
     """The policy leaves only the metrics open to all, and can admit another client. This cluster does not enforce it."""
     deployment.require_cluster()
-    policy_file = deployment.MANIFESTS / "examples/network-policy.yaml"
+    policy_file = deployment.MANIFESTS / "network-policy/policy.yaml"
     original_policy = policy_file.read_text()
     namespace_rule, metrics_rule = ingress_rules()
     expect(namespace_rule == {"from": [{"podSelector": {}}]}, "the first rule admits the namespace")
@@ -492,7 +489,7 @@ def network_policy() -> None:
 
 
 def ingress_rules() -> list[Any]:
-    return list(json.loads(kubectl("get", "networkpolicy/op-conductor", "--output=jsonpath={.spec.ingress}")))
+    return list(json.loads(kubectl("get", "networkpolicy/op-conductor-ports", "--output=jsonpath={.spec.ingress}")))
 
 
 def lost_quorum() -> None:

@@ -3,8 +3,10 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::process::Command;
 
 use serde::Deserialize;
+use serde_json::Value;
 use tempfile::TempDir;
 
 use super::kubelet::{ConfigMaps, stateful_set_container};
@@ -135,6 +137,23 @@ fn job_checks_the_watcher_of_every_server_and_no_probe_does() {
     }
 }
 
+/// Any pod could halt the chain without the policy, but it can cut a running chain off from its
+/// op-nodes.
+#[test]
+fn only_a_first_start_adds_the_network_policy() {
+    let count_policies = |objects: &[Value]| objects_of_kind(objects, "NetworkPolicy").count();
+    assert_eq!(count_policies(&deployed_objects()), 1);
+
+    for (replacement, expected) in [("\n", 0), ("\n  - network-policy\n", 1)] {
+        let dir =
+            copy_manifests_with_edit("kustomization.yaml", "\n  - first-start\n", replacement);
+        let output = build_kustomization(dir.path());
+        let objects: Vec<Value> = serde_json::from_slice(&output.stdout).unwrap();
+        assert_eq!(count_policies(&objects), expected);
+        assert_eq!(objects_of_kind(&objects, "Job").count(), 0);
+    }
+}
+
 /// With the policy `Forbid`, a job that never ends prevents all later backups.
 #[test]
 fn backup_job_has_a_deadline() {
@@ -147,7 +166,7 @@ fn backup_job_has_a_deadline() {
 #[test]
 fn invalid_manifests_are_rejected() {
     for edit in &INVALID_EDITS {
-        let edited_dir = copy_manifests_with_edit(edit);
+        let edited_dir = copy_manifests_with_edit(edit.file, edit.original, edit.replacement);
         let output = build_kustomization(edited_dir.path());
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert!(
@@ -159,26 +178,19 @@ fn invalid_manifests_are_rejected() {
     }
 }
 
-/// Copies the manifests into a temporary directory, and applies `edit` to the copy.
-fn copy_manifests_with_edit(edit: &InvalidEdit) -> TempDir {
+/// Copies the manifests into a temporary directory, and replaces a text in one file of the copy.
+fn copy_manifests_with_edit(file: &str, original: &str, replacement: &str) -> TempDir {
     let copy = tempfile::tempdir().unwrap();
-    for entry in fs::read_dir(MANIFESTS_DIR).unwrap().map(Result::unwrap) {
-        // The subdirectories are not part of the default kustomization.
-        if entry.path().is_dir() {
-            continue;
-        }
-        let mut yaml = fs::read_to_string(entry.path()).unwrap();
-        if entry.file_name() == edit.file {
-            assert!(
-                yaml.contains(edit.original),
-                "{}: {}",
-                edit.file,
-                edit.original
-            );
-            yaml = yaml.replacen(edit.original, edit.replacement, 1);
-        }
-        fs::write(copy.path().join(entry.file_name()), yaml).unwrap();
-    }
+    let status = Command::new("cp")
+        .args(["-R", &format!("{MANIFESTS_DIR}/.")])
+        .arg(copy.path())
+        .status();
+    assert!(status.unwrap().success());
+
+    let path = copy.path().join(file);
+    let yaml = fs::read_to_string(&path).unwrap();
+    assert!(yaml.contains(original), "{file}: {original}");
+    fs::write(path, yaml.replacen(original, replacement, 1)).unwrap();
     copy
 }
 
@@ -253,13 +265,13 @@ const INVALID_EDITS: [InvalidEdit; 15] = [
         expected_error: "matches no pod",
     },
     InvalidEdit {
-        file: "first-start.yaml",
+        file: "first-start/jobs.yaml",
         original: "restartPolicy: Never",
         replacement: "restartPolicy: Always",
         expected_error: "restartPolicy",
     },
     InvalidEdit {
-        file: "first-start.yaml",
+        file: "first-start/jobs.yaml",
         original: "apiVersion: batch/v1",
         replacement: "apiVersion: batch/v2",
         expected_error: "batch/v2 Job",

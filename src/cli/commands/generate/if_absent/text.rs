@@ -14,7 +14,7 @@ const FIRST_START_STILL_SET: &str = "--first-start is still set, although the cl
                                      a server that loses its disk could be generated again, and \
                                      blocks could be lost. On Kubernetes, run:";
 
-/// The command that reverts the setting in deploy/kubernetes/first-start.yaml.
+/// The command that reverts the setting in deploy/kubernetes/first-start/jobs.yaml.
 const UNSET_FIRST_START: &str = r#"kubectl patch configmap op-conductor-first-start --patch '{"data":{"first-start":"false"}}'"#;
 
 const OLD_VOLUME: &str = "If you meant to create a new cluster, for example after a reset of the \

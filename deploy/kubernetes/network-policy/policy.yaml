@@ -1,11 +1,12 @@
 # Closes op-conductor's RPC and Raft ports, which have no authentication, to everything outside the namespace.
 #
-# op-node commits every block through the RPC port, so the chain halts if the policy does not admit it. For that reason, this file
-# is not part of kustomization.yaml, where an upgrade would apply it to a running chain.
+# op-node commits every block through the RPC port, so the chain halts if the policy does not admit it. For that reason, only a
+# first start includes the policy by itself.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: op-conductor
+  # The name differs from that of the StatefulSet, so that the policy does not replace one of your own.
+  name: op-conductor-ports
 spec:
   podSelector: { matchLabels: { app.kubernetes.io/name: op-conductor } }
   policyTypes: [Ingress]
