@@ -422,10 +422,15 @@ units_start_after_a_recovery_that_changes_an_address() {
 
 # The later scenarios need a real chain. For example, `member add` promotes no server whose op-node is a stub.
 cluster_starts_on_a_real_chain() {
-    local commands host
+    local commands host batcher=/etc/systemd/system/op-batcher.service
     create_chain
     commands=$(code_blocks docs/guides/systemd.md "Stop op-node with its client" sh)
     for host in "${HOSTS[@]}"; do
+        printf '[Unit]\nRequires=op-node.service\n[Service]\nExecStart=/usr/bin/sleep infinity\n' | on_host "$host" tee "$batcher" >/dev/null
+        on_host "$host" systemctl start op-batcher
+        expect_contains RequiredBy=op-batcher.service "$(! on_host "$host" sh -ec "${commands/CLIENT=op-reth/CLIENT=op-geth}")"
+        on_host "$host" test ! -e /etc/systemd/system/op-node.service.d/client.conf
+        on_host "$host" sh -ec "sed -i s/^Requires=/Wants=/ $batcher; systemctl daemon-reload"
         on_host "$host" sh -ec "${commands/CLIENT=op-reth/CLIENT=op-geth}"
         code_blocks docs/guides/monitoring.md "List the servers in config.toml" toml | on_host "$host" tee config.toml >/dev/null
         follow_guide "$host" "Start the cluster"
@@ -525,6 +530,7 @@ op_node_stops_with_its_client_until_another_server_leads() {
     on_host "$leader" systemctl kill --signal=KILL op-geth
     wait_until op_node_has_state "$leader" inactive
     wait_until op_node_has_state "$leader" active
+    on_host "$leader" systemctl --quiet is-active op-batcher
     expect_equal false "$(rpc "$leader" conductor_leader)"
 
     connect_op_nodes
