@@ -157,6 +157,9 @@ fn needs_reset(situation: &Situation, op_node: &OpNodeState) -> Result<bool, Obs
 /// Checks that nothing in the cluster contradicts the replay, and returns how much is known.
 pub(super) fn assess_cluster(situation: &Situation) -> Result<Assurance, Obstacle> {
     let cluster = &situation.cluster;
+    if let Some(obstacle) = find_foreign_cluster(cluster) {
+        return Err(obstacle);
+    }
     if cluster.is_forked || situation.has_other_branch {
         return Err(Obstacle::ChainForked);
     }
@@ -178,6 +181,14 @@ pub(super) fn assess_cluster(situation: &Situation) -> Result<Assurance, Obstacl
         return Err(later_block);
     }
     Ok(find_doubt(cluster).map_or(Assurance::IdleCluster, Assurance::Doubt))
+}
+
+/// Returns the obstacle for a members file whose URLs lead to another cluster.
+fn find_foreign_cluster(cluster: &Survey) -> Option<Obstacle> {
+    cluster
+        .foreign_cluster
+        .clone()
+        .map(Obstacle::ForeignCluster)
 }
 
 /// Checks that the leader produces the branch that is replayed. It may not have imported Raft's head
@@ -261,8 +272,11 @@ pub(super) fn find_unseen_member(cluster: &Survey) -> Option<Obstacle> {
 /// Returns the first reason why a cluster without a producing leader may not be idle. A host that
 /// continues with an override behind a broken link looks exactly like a host that is off.
 pub(super) fn find_doubt(cluster: &Survey) -> Option<Obstacle> {
-    if let Some(doubt) = find_intervention(cluster).or_else(|| find_unseen_member(cluster)) {
-        return Some(doubt);
+    let doubt = find_foreign_cluster(cluster)
+        .or_else(|| find_intervention(cluster))
+        .or_else(|| find_unseen_member(cluster));
+    if doubt.is_some() {
+        return doubt;
     }
     cluster.servers.iter().find_map(|server| {
         let name = server.name.clone();

@@ -4,7 +4,7 @@ use super::BlockRange;
 use crate::payload::UPGRADE_HINT;
 use crate::rpc::CERTIFICATE_HINT;
 use crate::status::next_step::NO_OTHER_SEQUENCER;
-use crate::status::observation::NoResponse;
+use crate::status::observation::{ForeignCluster, NoResponse};
 
 const MANUAL_START: &str = "the steps of `explain \"Start the sequencer manually\"`";
 const RUN_STATUS: &str = "run `status --members config.toml`, and follow its next step";
@@ -67,7 +67,9 @@ pub(crate) enum Obstacle {
     OpNodeSequencing,
 
     // The cluster.
-    #[error("the members of the cluster are not known")]
+    #[error(transparent)]
+    ForeignCluster(Box<ForeignCluster>),
+    #[error("no op-conductor responds with the members of the cluster")]
     MembersUnknown,
     #[error("op-conductor on {server} does not respond, or is not in this cluster")]
     MemberUnreachable { server: String },
@@ -131,6 +133,7 @@ impl Obstacle {
             Obstacle::AdminApiMissing => "admin_api_missing",
             Obstacle::OpNodeAhead { .. } => "op_node_ahead",
             Obstacle::OpNodeSequencing => "op_node_sequencing",
+            Obstacle::ForeignCluster(_) => "other_cluster",
             Obstacle::MembersUnknown
             | Obstacle::MemberUnreachable { .. }
             | Obstacle::MemberUnmanaged { .. } => "voter_unreachable",
@@ -220,6 +223,7 @@ impl Obstacle {
                  it has `--syncmode=execution-layer`, remove that flag first. Then run `status` on \
                  its host"
             }
+            Obstacle::ForeignCluster(foreign) => &foreign.hint(),
             Obstacle::MembersUnknown => {
                 "start op-conductor, or give its URL in --conductor-rpc or --members"
             }

@@ -297,6 +297,37 @@ fn watcher_replays_to_a_client_behind_rollup_boost() {
 }
 
 #[test]
+fn urls_of_another_cluster_stop_a_replay_but_not_the_saving_of_blocks() {
+    let outage = Outage::after_power_failure();
+    let other = Outage::new(|_| {});
+    let config = outage.members_file();
+    let other_config = other.members_file();
+    // The file lists the other cluster under aliases, and has its URLs for both networks.
+    let mut misdirected = String::new();
+    for (own_line, other_line) in config.lines().zip(other_config.lines()) {
+        let is_url = own_line.contains("_url");
+        misdirected += if is_url { other_line } else { own_line };
+        misdirected += "\n";
+    }
+    misdirected += "[networks.other]\nsequencers = ['x']\n[sequencers.x]\n";
+    let address = other.cluster.state().world.servers[0].raft_address.clone();
+    misdirected += &format!("raft_addr = '{address}'\n");
+    let dir = temp_dir();
+    let path = dir.path().join("config.toml");
+    std::fs::write(&path, misdirected).unwrap();
+    let flags = ["--members", path.to_str().unwrap(), "--network", "test"];
+
+    let report = outage.replay(&[&flags[..], &["--yes"]].concat(), 1);
+    assert_eq!(report["reason"], "other_cluster");
+    assert_eq!(
+        outage.start_watcher_with(&flags).first_events(2),
+        ["saved", "started other_cluster"]
+    );
+    outage.assert_nothing_posted();
+    other.assert_nothing_posted();
+}
+
+#[test]
 fn follower_whose_client_has_lost_one_block_catches_up_with_a_running_chain() {
     let outage = Outage::new(|world| {
         world.kill_client(1, 1);

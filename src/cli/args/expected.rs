@@ -8,6 +8,7 @@ use super::input_file::read_text;
 use super::members_file;
 use crate::cli::failure::Failure;
 use crate::cluster::MembersFile;
+use crate::raft::Server;
 use crate::recover::{self, PlanFile};
 use crate::report::Finding;
 use crate::verify::{Report, compare_members};
@@ -17,31 +18,76 @@ const MAX_FILE_LEN: u64 = 64 << 20;
 
 /// The state that `verify --expect` compares a cluster with.
 pub(crate) enum ExpectedCluster {
-    /// The members that the cluster should have, and the path of the file that lists them.
-    Members(MembersFile, PathBuf),
+    Members(ExpectedMembers),
     /// A recovery plan that every server should have applied.
     Plan(Box<PlanFile>),
 }
 
+/// A file that lists the members that a cluster should have.
+pub(crate) struct ExpectedMembers {
+    file: MembersFile,
+    path: PathBuf,
+    /// The value of `--network`.
+    network: Option<String>,
+}
+
+impl ExpectedMembers {
+    /// Returns the expected members of the running cluster that has the servers `ids`.
+    ///
+    /// `listed_network` is the cluster's name in the file of `--members`. Without `--network`, it
+    /// selects the network if this file has that name too.
+    pub(crate) fn servers(
+        &self,
+        listed_network: Option<&str>,
+        ids: &[&str],
+    ) -> Result<Vec<Server>, Failure> {
+        let known_network = listed_network.filter(|name| self.file.has_network(name));
+        let list = self
+            .file
+            .select_list(self.network.as_deref().or(known_network), ids)
+            .map_err(|error| members_file::to_failure(FLAG, &self.path, error))?;
+        Ok(list
+            .servers
+            .iter()
+            .map(|server| Server::clone(server))
+            .collect())
+    }
+}
+
 impl ExpectedCluster {
-    /// Reads a file, and detects from its content which kind it is.
-    pub(crate) fn read(path: &Path) -> Result<ExpectedCluster, Failure> {
+    /// Reads a file, and detects from its content which kind it is. `network` is the value of
+    /// `--network`.
+    pub(crate) fn read(path: &Path, network: Option<&str>) -> Result<ExpectedCluster, Failure> {
         let text = read_text(FLAG, path, MAX_FILE_LEN)?;
         if PlanFile::is_plan(text.as_bytes()) {
+            if network.is_some() {
+                let error = anyhow!("--network cannot be used with a recovery plan in {FLAG}");
+                return Err(Failure::new(error).hint("remove --network"));
+            }
             let plan = PlanFile::decode(text.as_bytes())
                 .map_err(|reason| Failure::new(anyhow!("{FLAG}: {}: {reason}", path.display())))?;
             return Ok(ExpectedCluster::Plan(Box::new(plan)));
         }
-        let members = MembersFile::parse(&text)
+        let file = MembersFile::parse(&text)
             .map_err(|error| members_file::to_failure(FLAG, path, error))?;
-        Ok(ExpectedCluster::Members(members, path.to_owned()))
+        if network.is_some() {
+            file.list_of_network(network)
+                .map_err(|error| members_file::to_failure(FLAG, path, error))?;
+        }
+        Ok(ExpectedCluster::Members(ExpectedMembers {
+            file,
+            path: path.to_owned(),
+            network: network.map(str::to_owned),
+        }))
     }
 
     /// Returns a finding for each way in which the verified servers differ from the expectation.
     pub(crate) fn compare(&self, report: &Report) -> Result<Vec<Finding>, Failure> {
         match self {
-            ExpectedCluster::Members(members, path) => compare_members(members, &report.nodes)
-                .map_err(|error| members_file::to_failure(FLAG, path, error)),
+            ExpectedCluster::Members(members) => {
+                compare_members(&members.file, members.network.as_deref(), &report.nodes)
+                    .map_err(|error| members_file::to_failure(FLAG, &members.path, error))
+            }
             ExpectedCluster::Plan(plan) => {
                 recover::compare_with_plan(plan, &report.nodes).map_err(Failure::new)
             }

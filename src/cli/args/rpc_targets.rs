@@ -29,6 +29,8 @@ const MEMBERS_FLAG: &str = "--members";
 pub(crate) struct RpcTargets {
     /// The name of the cluster in the output: its network, or else its first URL without secrets.
     pub(crate) name: String,
+    /// The name of the cluster in a members file.
+    pub(crate) network: Option<String>,
     pub(crate) cluster: NamedCluster,
     pub(crate) voting: ListedVoting,
     /// The flags with which a printed `member` command finds the same cluster. This is `None` if they
@@ -50,6 +52,7 @@ impl RpcTargets {
             .collect();
         RpcTargets {
             name: first_address(&targets),
+            network: None,
             cluster: NamedCluster::from_targets(targets),
             voting: ListedVoting::default(),
             member_flags,
@@ -253,6 +256,7 @@ pub(crate) fn from_members_file(
     let can_repeat = headers.is_empty() && path.is_file();
     Ok(RpcTargets {
         name,
+        network: list.network.clone(),
         cluster,
         voting: ListedVoting::new(&file, list),
         member_flags: can_repeat.then_some(member_flags),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::member::{self, Confirmation, NO_LEADER_HINT, Request};
 use crate::replay::{self, BlockRange, SizeLimit};
 use crate::rpc::MemberCallError;
-use crate::status::observation::NoResponse;
+use crate::status::observation::{ForeignCluster, NoResponse};
 use crate::status::tests::builder::voter;
 
 /// Asserts that `line` can be continued with each flag in `hint`. A command in backticks has flags
@@ -114,6 +114,13 @@ fn replay_obstacles() -> Vec<replay::Obstacle> {
             op_node: 2,
         },
         Obstacle::OpNodeSequencing,
+        Obstacle::ForeignCluster(Box::new(ForeignCluster {
+            selected_network: None,
+            listed: Vec::new(),
+            network: None,
+            members: Vec::new(),
+            entries: Vec::new(),
+        })),
         Obstacle::MembersUnknown,
         Obstacle::MemberUnreachable { server: "a".into() },
         Obstacle::MemberUnmanaged { server: "a".into() },

@@ -1,13 +1,12 @@
 //! Checks running clusters and prints their status, for both `status` and `verify`.
 
 use std::cmp::Reverse;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::anyhow;
 use serde::Serialize;
 
-use crate::cli::args::expected::ExpectedCluster;
-use crate::cli::args::members_file;
+use crate::cli::args::expected::{ExpectedCluster, ExpectedMembers};
 use crate::cli::args::rpc_targets::RpcTargets;
 use crate::cli::failure::{ErrorJson, Failure, Verdict};
 use crate::cli::render::actions::RenderedPlan;
@@ -18,9 +17,7 @@ use crate::cli::render::output::{notice, print, print_json};
 use crate::cli::render::output_file::check_distinct_reports;
 use crate::cli::render::progress::with_spinner;
 use crate::cli::render::verbosity::Verbosity;
-use crate::cluster::MembersFile;
 use crate::host::{ConductorProcess, Discovery, Processes};
-use crate::raft::Server;
 use crate::status::durability::Durability;
 use crate::status::observation::Observations;
 use crate::status::observe::{
@@ -57,8 +54,8 @@ impl From<CiFormat> for Format {
 
 /// The settings for a check of running clusters.
 pub(crate) struct RunningClusterCheck<'a> {
-    /// The file of `--expect`, and its path.
-    pub(super) expected: Option<(MembersFile, PathBuf)>,
+    /// The file of `--expect`.
+    pub(super) expected: Option<ExpectedMembers>,
     pub(super) saved_blocks: Option<&'a Path>,
     pub(super) format: Format,
     pub(super) verbosity: Verbosity,
@@ -119,7 +116,7 @@ impl RunningClusterCheck<'_> {
         match observe_clusters(&targets.cluster, &conductors, netns_id, timeouts, request) {
             ObservedClusters::Named(mut observations) => {
                 if !observations.is_empty() {
-                    self.set_expected_members(&mut observations)?;
+                    self.set_expected_members(&mut observations, targets.network.as_deref())?;
                     observe_block_sources(&mut observations, saved, timeouts.files);
                 }
                 let durability = observe_durability(&mut observations, saved, timeouts.files);
@@ -134,7 +131,7 @@ impl RunningClusterCheck<'_> {
                 for cluster in &mut clusters {
                     let mut durability = Durability::default();
                     if let Ok(observations) = &mut cluster.observations {
-                        self.set_expected_members(observations)?;
+                        self.set_expected_members(observations, None)?;
                         observe_block_sources(observations, saved, timeouts.files);
                         durability = observe_durability(observations, saved, timeouts.files);
                     }
@@ -149,9 +146,14 @@ impl RunningClusterCheck<'_> {
         }
     }
 
-    /// Adds the members that `--expect` lists for the observed cluster.
-    fn set_expected_members(&self, observations: &mut Observations) -> Result<(), Failure> {
-        let Some((file, path)) = &self.expected else {
+    /// Adds the members that `--expect` lists for the observed cluster. `listed_network` is its
+    /// name in the file of `--members`.
+    fn set_expected_members(
+        &self,
+        observations: &mut Observations,
+        listed_network: Option<&str>,
+    ) -> Result<(), Failure> {
+        let Some(expected) = &self.expected else {
             return Ok(());
         };
         let ids: Vec<&str> = observations
@@ -159,15 +161,7 @@ impl RunningClusterCheck<'_> {
             .iter()
             .map(|server| server.id.as_str())
             .collect();
-        let list = file
-            .list_of(&ids)
-            .map_err(|error| members_file::to_failure("--expect", path, error))?;
-        observations.expected_members = Some(
-            list.servers
-                .iter()
-                .map(|server| Server::clone(server))
-                .collect(),
-        );
+        observations.expected_members = Some(expected.servers(listed_network, &ids)?);
         Ok(())
     }
 
@@ -196,19 +190,20 @@ impl RunningClusterCheck<'_> {
     }
 }
 
-/// Reads the members in the file of `--expect`, if one was given, and returns them with its path.
+/// Reads the members in the file of `--expect`, if one was given.
 ///
 /// # Errors
 /// Refuses a recovery plan, because only the state files show whether a plan has been applied.
 pub(super) fn read_expected_members(
     path: Option<&Path>,
-) -> Result<Option<(MembersFile, PathBuf)>, Failure> {
-    match path.map(ExpectedCluster::read).transpose()? {
-        None => Ok(None),
-        Some(ExpectedCluster::Members(members, path)) => Ok(Some((members, path))),
-        Some(ExpectedCluster::Plan(_)) => {
-            Err(requires_state_files("--expect with a recovery plan"))
-        }
+    network: Option<&str>,
+) -> Result<Option<ExpectedMembers>, Failure> {
+    let Some(path) = path else {
+        return Ok(None);
+    };
+    match ExpectedCluster::read(path, network)? {
+        ExpectedCluster::Members(members) => Ok(Some(members)),
+        ExpectedCluster::Plan(_) => Err(requires_state_files("--expect with a recovery plan")),
     }
 }
 

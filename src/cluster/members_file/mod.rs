@@ -28,7 +28,7 @@ use crate::raft::Server;
 /// The content of a members file: one list of members for each network that it describes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MembersFile {
-    lists: Vec<MemberList>,
+    lists: Arc<[MemberList]>,
     /// The object that contains the list of servers. It is empty if the file is only a list.
     top_level_object: Map<String, Value>,
     sequencer_tables: SequencerTables,
@@ -64,6 +64,29 @@ impl MembersFile {
         ClusterSettings::read(LenientObject::new(&self.top_level_object))
     }
 
+    /// Returns the lists of all networks, which have not been validated.
+    pub(crate) fn lists(&self) -> Arc<[MemberList]> {
+        Arc::clone(&self.lists)
+    }
+
+    /// Returns whether the file has a network of this `name`.
+    pub(crate) fn has_network(&self, name: &str) -> bool {
+        let mut lists = self.lists.iter();
+        lists.any(|list| list.network.as_deref() == Some(name))
+    }
+
+    /// Returns the list of the selected `network` or, without one, that of the servers `ids`.
+    pub(crate) fn select_list(
+        &self,
+        network: Option<&str>,
+        ids: &[&str],
+    ) -> Result<&MemberList, MembersError> {
+        match network {
+            Some(_) => self.list_of_network(network),
+            None => self.list_of(ids),
+        }
+    }
+
     /// Returns the list of the network to which the servers `ids` belong. That is the only list, or
     /// else the one that contains most of them.
     ///
@@ -76,7 +99,7 @@ impl MembersFile {
 
     /// Like [`Self::list_of`], but accepts any Raft address, for a caller that needs only the URLs.
     pub(crate) fn find_list_of(&self, ids: &[&str]) -> Result<&MemberList, MembersError> {
-        if let [only] = self.lists.as_slice() {
+        if let [only] = &*self.lists {
             return only.with_valid_ids();
         }
         match self
@@ -108,7 +131,7 @@ impl MembersFile {
         &self,
         name: Option<&str>,
     ) -> Result<&MemberList, MembersError> {
-        if let [only] = self.lists.as_slice()
+        if let [only] = &*self.lists
             && (name.is_none() || only.network.is_none())
         {
             return only.with_valid_ids();

@@ -107,10 +107,10 @@ fn from_json_array(elements: &[Value]) -> Result<MembersFile, MembersError> {
         servers.push(Arc::new(entry.parse_server()?));
     }
     Ok(MembersFile {
-        lists: vec![MemberList {
+        lists: Arc::new([MemberList {
             network: None,
             servers,
-        }],
+        }]),
         top_level_object: Map::new(),
         sequencer_tables: SequencerTables::default(),
         cert_path: None,
@@ -162,7 +162,7 @@ fn from_toml(table: &Map<String, Value>) -> Result<MembersFile, MembersError> {
             lists.push(parse_network(name, network, sequencers, &mut parsed)?);
         }
         return Ok(MembersFile {
-            lists,
+            lists: lists.into(),
             top_level_object: Map::new(),
             sequencer_tables: SequencerTables(sequencers.clone()),
             cert_path: object

@@ -5,11 +5,13 @@
 //! that looks like success.
 
 mod chain;
+mod foreign_cluster;
 mod key;
 mod local;
 mod server;
 
 pub(crate) use chain::{BlockRef, Branches, ChainObservation, ChainProgress, Pace};
+pub(crate) use foreign_cluster::{ForeignCluster, MisdirectedEntry};
 pub(crate) use key::ServerKey;
 pub(crate) use local::{
     DeletedDatabase, DeletedDatabases, DeletedState, HealthCheckSettings, LocalServer,
@@ -33,6 +35,8 @@ pub(crate) struct Observations {
     /// The op-conductors at the user's URLs that cannot be matched to a member, because only a
     /// leader's response contains its own id. The `id` of each is its redacted URL.
     pub unidentified: Vec<ServerObservation>,
+    /// The cluster that has answered, if no server of the listed one has.
+    pub foreign_cluster: Option<Box<ForeignCluster>>,
     pub chain: ChainObservation,
     /// How often another server became the leader since the last new block.
     pub leader_changes: usize,
@@ -40,7 +44,7 @@ pub(crate) struct Observations {
     /// its deadline.
     pub interrupting_problem: Option<String>,
     /// The membership that the user expects. The caller sets it after observing, because the
-    /// observed ids select one of the networks in a members file.
+    /// observed ids can select one of the networks in a members file.
     pub expected_members: Option<Vec<Server>>,
 }
 

@@ -19,11 +19,11 @@ use crate::host::{ConductorProcess, Discovery, Processes, VisibilityGap};
 use crate::raft::Server;
 use crate::rpc::{BatchResponse, Query, RpcAddress, StatusClient};
 use crate::status::observation::{
-    ConductorObservation, NoResponse, Observations, ServerObservation,
+    ConductorObservation, ForeignCluster, NoResponse, Observations, ServerObservation,
 };
 use crate::status::takeover::Takeover;
 
-/// The reason why this host does not lead to exactly one cluster.
+/// The reason why this host or the URLs do not lead to exactly the intended cluster.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum NoCluster {
     #[error("no op-conductor was found on this host")]
@@ -34,6 +34,8 @@ pub(crate) enum NoCluster {
     SeveralClusters,
     #[error(transparent)]
     NotObserved(NotObserved),
+    #[error(transparent)]
+    Foreign(Box<ForeignCluster>),
 }
 
 /// The URLs of one server, as far as the user has given them.
@@ -153,7 +155,12 @@ impl Connection {
             request,
         );
         let clusters = match observed {
-            ObservedClusters::Named(observations) => return Ok(*observations),
+            ObservedClusters::Named(observations) => {
+                return match observations.foreign_cluster {
+                    Some(foreign) => Err(NoCluster::Foreign(foreign)),
+                    None => Ok(*observations),
+                };
+            }
             ObservedClusters::Local(clusters) => clusters,
         };
         if clusters.is_empty()

@@ -8,6 +8,7 @@ mod connection;
 mod durability;
 mod first_election;
 mod lag;
+mod listed_network;
 mod load_balancer;
 mod local_host;
 mod local_server;

@@ -71,6 +71,7 @@ impl Rehearsal {
             }
             Survey {
                 servers,
+                foreign_cluster: observations.foreign_cluster,
                 ..Survey::default()
             }
         })

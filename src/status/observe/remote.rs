@@ -56,6 +56,10 @@ pub(super) fn with_target_sampler<T>(
             LocalConductor::inspect(process, timeouts)
         })
         .ok()?;
+        // A URL that leads to a local server of another cluster is queried like any other URL.
+        if cluster.listed.is_foreign(&local.members) {
+            return None;
+        }
         find_target(&local, &targets, own_netns_id, network)?;
         local.check_state(timeouts);
         Some(local)
@@ -79,7 +83,7 @@ pub(super) fn with_target_sampler<T>(
         members.clone_from(&local.members);
     }
 
-    let roster = Roster::new(members, targets).with_unmanaged(cluster.unmanaged.clone());
+    let roster = Roster::new(members, targets).with_members_file(cluster);
     observe(Sampler::new(network, roster, locals, vantage, timeouts))
 }
 

@@ -11,18 +11,22 @@
 //! 6. Elimination, if as many URLs as members are left. Such an id is only assumed.
 //!
 //! A member with `managed = false` gets no derived address, and takes no part in the elimination.
+//! A response from another cluster than that of a members file never supplies the members.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use super::listed_network::{Affiliation, ListedNetwork};
 use super::load_balancer::BalancerDetector;
 use super::network::{NetworkView, raft_host_and_port};
-use super::target::{LocalAccess, RpcTarget, UnmanagedMembers};
+use super::target::{LocalAccess, NamedCluster, RpcTarget, UnmanagedMembers};
 use crate::host::threads::map_concurrently;
 use crate::raft::Server;
 use crate::rpc::RpcAddress;
-use crate::status::observation::{AnnouncedAddress, ConductorObservation, Identity, NoResponse};
+use crate::status::observation::{
+    AnnouncedAddress, ConductorObservation, ForeignCluster, Identity, MisdirectedEntry, NoResponse,
+};
 
 pub(super) type ConductorResponse = Result<ConductorObservation, NoResponse>;
 
@@ -33,6 +37,7 @@ pub(super) struct Roster {
     /// The op-conductors that the user named, or that are on the local host.
     targets: Vec<RpcTarget>,
     unmanaged: UnmanagedMembers,
+    listed: ListedNetwork,
     /// For each target, the id with which it has responded as the leader.
     leader_ids: Vec<Option<String>>,
     /// For each target, whether it leads to several servers. It then stands for none of them.
@@ -61,6 +66,8 @@ pub(super) struct Contact {
     /// The member's Raft address according to its flags or a members file, if that is another one.
     pub(super) announced_address: Option<AnnouncedAddress>,
     pub(super) has_wrong_url: bool,
+    /// Whether the programs behind this contact are taken to be another chain's, and are not asked.
+    pub(super) is_foreign: bool,
     /// The probable RPC address of a member whose URL was matched by elimination, although other
     /// URLs match the addresses of their members. Such a URL may be a load balancer, so the member
     /// itself must be seen to be up.
@@ -118,12 +125,18 @@ impl Roster {
             balancers: vec![BalancerDetector::default(); targets.len()],
             skips_conductors: false,
             unmanaged: UnmanagedMembers::default(),
+            listed: ListedNetwork::default(),
             targets,
         }
     }
 
-    pub(super) fn with_unmanaged(self, unmanaged: UnmanagedMembers) -> Roster {
-        Roster { unmanaged, ..self }
+    /// Adds what a members file says about `cluster`, besides its URLs.
+    pub(super) fn with_members_file(self, cluster: &NamedCluster) -> Roster {
+        Roster {
+            unmanaged: cluster.unmanaged.clone(),
+            listed: cluster.listed.clone(),
+            ..self
+        }
     }
 
     /// Creates a roster for a stopped server that knows no members. Its RPC port is not queried,
@@ -154,7 +167,7 @@ impl Roster {
     pub(super) fn learn(&mut self, responses: &[(Contact, ConductorResponse)]) {
         // An address that the user did not name may lead to another cluster, because its port can
         // be a guess. Its response counts only if it shares a member with the known ones, if any.
-        let credible: Vec<&ConductorObservation> = responses
+        let mut credible: Vec<&ConductorObservation> = responses
             .iter()
             .filter_map(|(contact, response)| {
                 let response = response.as_ref().ok()?;
@@ -163,7 +176,21 @@ impl Roster {
                     || have_common_member(&self.members, &response.members);
                 (is_credible && !response.members.is_empty()).then_some(response)
             })
+            .filter(|response| !self.is_foreign(response))
             .collect();
+        // Another chain can have the same ids. A cluster that has the listed addresses is therefore
+        // never given up for one that has only the ids, whichever has a leader.
+        let is_confirmed_by_file = self.has_listed_addresses(&self.members)
+            || credible
+                .iter()
+                .any(|response| self.has_listed_addresses(&response.members));
+        if is_confirmed_by_file {
+            credible.retain(|response| {
+                self.listed.has_address_of(&response.members)
+                    || is_same_cluster(&self.members, &response.members)
+                        && self.listed.has_address_of(&self.members)
+            });
+        }
         // If the responses disagree, a leader's membership is preferred, because a quorum has
         // elected that leader. A server that has bootstrapped itself leads with only its own vote,
         // so a sole member gets no such preference.
@@ -210,6 +237,56 @@ impl Roster {
         }
     }
 
+    /// Returns whether `members` have an address of the members file. A sole member does not count,
+    /// because it may have bootstrapped itself.
+    fn has_listed_addresses(&self, members: &[Server]) -> bool {
+        members.len() > 1 && self.listed.has_address_of(members)
+    }
+
+    /// Returns whether the members file shows that `response` comes from another cluster.
+    pub(super) fn is_foreign(&self, response: &ConductorObservation) -> bool {
+        self.listed.is_foreign(&response.members)
+    }
+
+    /// Returns the cluster that has given the `responses`, if no server of the listed one is known.
+    pub(super) fn find_foreign_cluster(
+        &self,
+        responses: &[(Contact, ConductorResponse)],
+    ) -> Option<ForeignCluster> {
+        if !self.members.is_empty() {
+            return None;
+        }
+        let mut members = None;
+        let mut entries = Vec::new();
+        for (contact, response) in responses {
+            let (Some(index), Ok(response)) = (contact.target_index, response) else {
+                continue;
+            };
+            if !self.is_foreign(response) {
+                continue;
+            }
+            members.get_or_insert(&response.members);
+            let target = &self.targets[index];
+            entries.extend(target.listings.iter().map(|listing| MisdirectedEntry {
+                name: listing.id.clone(),
+                url: target.conductor.to_string(),
+            }));
+        }
+        let members = members?;
+        entries.sort_by(|left, right| left.name.cmp(&right.name));
+        let listed = self.listed.servers().iter();
+        Some(ForeignCluster {
+            selected_network: self.listed.name().map(str::to_owned),
+            listed: listed.map(|server| Server::clone(server)).collect(),
+            network: match self.listed.affiliation(members) {
+                Affiliation::Other(name) => Some(name.to_owned()),
+                Affiliation::Selected | Affiliation::Unlisted => None,
+            },
+            members: members.clone(),
+            entries,
+        })
+    }
+
     /// Returns the response if it can come from `contact` as a server of this cluster. A server may
     /// have no state, and a follower may have missed any number of membership changes.
     pub(super) fn accept(
@@ -219,6 +296,12 @@ impl Roster {
     ) -> ConductorResponse {
         if response.members.is_empty() {
             return Ok(response);
+        }
+        match self.listed.affiliation(&response.members) {
+            Affiliation::Selected => {}
+            // A listed server that has bootstrapped itself can have an alias and a new address.
+            Affiliation::Unlisted if response.members.len() == 1 => {}
+            Affiliation::Other(_) | Affiliation::Unlisted => return Err(NoResponse::OtherCluster),
         }
         if !response.is_leader {
             return if have_common_member(&self.members, &response.members) {
@@ -331,6 +414,7 @@ impl Roster {
             announced_address: None,
             listed_as: None,
             has_wrong_url: false,
+            is_foreign: false,
             own_address: None,
         }
     }
@@ -646,6 +730,7 @@ fn derived_contact(member: &Server, port_offset: Option<u16>, targets: &[Contact
         announced_address: None,
         listed_as: None,
         has_wrong_url: false,
+        is_foreign: false,
         own_address: None,
     }
 }

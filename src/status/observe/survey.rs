@@ -17,7 +17,9 @@ use crate::host::threads::map_concurrently;
 use crate::host::{ConductorProcess, SYSTEM_LOOKUP_TIMEOUT};
 use crate::payload::{Hash, Head};
 use crate::status::cluster_view::ClusterView;
-use crate::status::observation::{BlockRef, Identity, Observations, ServerObservation, Vantage};
+use crate::status::observation::{
+    BlockRef, ForeignCluster, Identity, Observations, ServerObservation, Vantage,
+};
 use crate::status::timeline::{Goal, Timeline};
 
 /// The time, beyond one block time, in which an active sequencer must show a new block.
@@ -40,6 +42,8 @@ pub(crate) struct Survey {
     pub is_forked: bool,
     /// The leader, if it is seen to produce blocks.
     pub producer: Option<Producer>,
+    /// The cluster that has answered in place of the listed one.
+    pub foreign_cluster: Option<Box<ForeignCluster>>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -180,6 +184,7 @@ fn summarize(
     Survey {
         servers: surveyed.collect(),
         is_forked: view.is_forked(),
+        foreign_cluster: observations.foreign_cluster.clone(),
         producer: producer.map(|leader| Producer {
             name: leader.key().as_str().to_owned(),
             head_hash: raft_head.and_then(|head| sampler.query_block_hash(leader, head.number)),

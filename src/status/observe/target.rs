@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::listed_network::ListedNetwork;
 use super::network::NetworkView;
 use crate::cluster::{MemberList, MembersFile, is_same_endpoint};
 use crate::host::ConductorProcess;
@@ -13,6 +14,7 @@ use crate::rpc::{RpcAddress, RpcError};
 pub(crate) struct NamedCluster {
     pub(crate) targets: Vec<RpcTarget>,
     pub(crate) unmanaged: UnmanagedMembers,
+    pub(super) listed: ListedNetwork,
 }
 
 /// The entries of a members file that have `managed = false`.
@@ -64,7 +66,10 @@ impl NamedCluster {
         list: &MemberList,
         headers: &[&str],
     ) -> Result<NamedCluster, RpcTargetError> {
-        let mut cluster = NamedCluster::default();
+        let mut cluster = NamedCluster {
+            listed: ListedNetwork::new(file, list),
+            ..NamedCluster::default()
+        };
         for server in &list.servers {
             let id = &server.id;
             if file.is_unmanaged(id) {
@@ -91,7 +96,7 @@ impl NamedCluster {
     pub(crate) fn from_targets(targets: Vec<RpcTarget>) -> NamedCluster {
         NamedCluster {
             targets,
-            unmanaged: UnmanagedMembers::default(),
+            ..NamedCluster::default()
         }
     }
 }

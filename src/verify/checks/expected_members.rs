@@ -8,7 +8,8 @@ use crate::raft::{ConfigurationAt, Server};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 
-/// Compares each server's configuration with the members that `file` lists.
+/// Compares each server's configuration with the members that `file` lists for `network`.
+/// Without a network, the ids of the servers select one.
 ///
 /// If all servers have the same differences, these are reported once, for the whole cluster.
 ///
@@ -16,10 +17,11 @@ use crate::state::Node;
 /// Fails if `file` has no valid member list for these servers.
 pub(crate) fn compare_members(
     file: &MembersFile,
+    network: Option<&str>,
     nodes: &[Node],
 ) -> Result<Vec<Finding>, MembersError> {
     let ids: Vec<&str> = nodes.iter().map(|node| node.id.as_str()).collect();
-    let expected = file.list_of(&ids)?;
+    let expected = file.select_list(network, &ids)?;
 
     let mut by_server = Vec::new();
     for node in nodes {

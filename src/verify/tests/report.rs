@@ -159,7 +159,7 @@ fn newest_server_without_a_configuration_does_not_hide_the_members() {
         r#"[{"id":"a","address":"a.example:50050"},{"id":"b","address":"b.example:50050"}]"#,
     )
     .unwrap();
-    let findings = compare_members(&file, &report.nodes).unwrap();
+    let findings = compare_members(&file, None, &report.nodes).unwrap();
     assert_eq!(ids_and_servers(&findings), [("NODE-009", None)]);
 }
 

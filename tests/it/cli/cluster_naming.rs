@@ -49,6 +49,27 @@ fn one_variable_or_setting_names_the_cluster_of_every_command() {
 }
 
 #[test]
+fn verify_compares_the_state_with_the_selected_network() {
+    let dir = temp_dir();
+    let networks = "networks.one.sequencers = ['first']\nsequencers.first.raft_addr = 'a:1'\n\
+                    networks.two.sequencers = ['second']\nsequencers.second.raft_addr = 'b:1'";
+    fs::write(dir.path().join("networks.toml"), networks).unwrap();
+    let generate = "generate --members networks.toml --network one --initial-leader first";
+    run_line(dir.path(), &format!("{generate} --output-dir state")).expect_exit(0);
+
+    for (flag, exit_status) in [
+        ("", 0),
+        ("--network one", 0),
+        ("--network two", 1),
+        ("--network three", 2),
+    ] {
+        let line = format!("verify state --expect networks.toml {flag}");
+        run_line(dir.path(), &line).expect_exit(exit_status);
+    }
+    run_line(dir.path(), "verify state --network one").expect_exit(2);
+}
+
+#[test]
 fn default_cluster_ranks_below_the_flags_variables_and_settings_of_a_command() {
     let default = [DEFAULT_CLUSTER, ("CLUSTER_NETWORK", "two")];
     for (line, table) in COMMANDS {

@@ -24,6 +24,7 @@ mod run;
 mod runbooks;
 mod scenario;
 mod schedule;
+mod second_cluster;
 mod situation;
 mod standbys;
 mod state_dirs;

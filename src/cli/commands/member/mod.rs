@@ -371,6 +371,10 @@ fn refuse_unknown_placeholder(obstacle: Option<&Obstacle>) -> Result<(), Failure
 }
 
 fn to_failure(error: NoCluster) -> Failure {
+    if let NoCluster::Foreign(foreign) = error {
+        let hint = foreign.hint();
+        return Failure::refused(*foreign).hint(hint);
+    }
     Failure::new(error)
         .hint("name the cluster with --members, --conductor-rpc or OP_CONDUCTOR_INIT_CLUSTER")
 }

@@ -162,7 +162,10 @@ impl Options {
     fn single_check(&self) -> Result<RunningClusterCheck<'_>, Failure> {
         check_distinct_reports(self.junit.as_deref(), self.html.as_deref())?;
         Ok(RunningClusterCheck {
-            expected: read_expected_members(self.expect.as_deref())?,
+            expected: read_expected_members(
+                self.expect.as_deref(),
+                self.cluster.selector.network.as_deref(),
+            )?,
             saved_blocks: self.saved_blocks.as_deref(),
             format: self.format,
             verbosity: if self.verbose {

@@ -31,6 +31,11 @@ pub(super) struct CheckOptions {
     #[arg(long, value_name = "FILE")]
     pub(super) expect: Option<PathBuf>,
 
+    /// Network to compare with, if the file of --expect has several [default: the network that
+    /// lists the servers]
+    #[arg(long, value_name = "NAME", requires = "expect")]
+    network: Option<String>,
+
     /// Check that this op-conductor release can read the state, for example v0.9.4
     #[arg(long = "for", value_name = "RELEASE")]
     pub(super) release: Option<Release>,
@@ -100,7 +105,7 @@ impl CheckOptions {
     pub(super) fn read_expected(&self) -> Result<Option<ExpectedCluster>, Failure> {
         self.expect
             .as_deref()
-            .map(ExpectedCluster::read)
+            .map(|path| ExpectedCluster::read(path, self.network.as_deref()))
             .transpose()
     }
 
@@ -120,7 +125,7 @@ impl CheckOptions {
             return Err(requires_state_files(flag));
         }
         Ok(RunningClusterCheck {
-            expected: read_expected_members(self.expect.as_deref())?,
+            expected: read_expected_members(self.expect.as_deref(), self.network.as_deref())?,
             saved_blocks: None,
             format,
             verbosity: self.verbosity(),
@@ -151,6 +156,7 @@ impl CheckOptions {
         VerifyCommand {
             state_dirs,
             expected_file: self.expect.as_deref(),
+            network: self.network.as_deref(),
             release: self.release,
             is_preflight: self.preflight,
             user: self.user.as_ref(),

@@ -72,10 +72,13 @@ impl ClusterReport {
         member_flags: Option<&str>,
     ) -> ClusterReport {
         let status = classify(&observations);
-        let step = choose_next_step(&observations, &status).map(|step| {
-            absent_server::render(&step.action, &observations)
-                .unwrap_or_else(|| steps::render(&step, &status, &observations, member_flags))
-        });
+        let step = match &observations.foreign_cluster {
+            Some(foreign) => Some(steps::for_foreign_cluster(foreign)),
+            None => choose_next_step(&observations, &status).map(|step| {
+                absent_server::render(&step.action, &observations)
+                    .unwrap_or_else(|| steps::render(&step, &status, &observations, member_flags))
+            }),
+        };
         ClusterReport {
             name,
             outcome: CheckOutcome::Checked {
@@ -186,11 +189,15 @@ impl ClusterReport {
             .all_servers()
             .next()?;
         let reason = server.conductor.as_ref().err()?;
-        Some(ErrorJson {
-            message: format!(
+        let message = match &self.observations()?.foreign_cluster {
+            Some(foreign) => foreign.to_string(),
+            None => format!(
                 "cannot query op-conductor at {}: {reason}",
                 server.rpc.display
             ),
+        };
+        Some(ErrorJson {
+            message,
             hint: self.step.as_ref().map(|step| step.text.clone()),
             exit_status: self.verdict().exit_code(),
         })

@@ -90,11 +90,7 @@ fn status_sections(
         }
     };
 
-    let (summary, other_problems) = if observations.is_empty() {
-        (describe_silence(observations), Vec::new())
-    } else {
-        summarize(status)
-    };
+    let (summary, other_problems) = summarize(status, observations);
     let mut details = problem_lines(&other_problems, verbosity)
         + &connection_lines(status, observations, verbosity)
         + &op_node_lines(status, observations)
@@ -152,7 +148,16 @@ pub(super) fn state_word(state: State) -> &'static str {
 }
 
 /// Returns the headline after its first word, and the problems that the headline does not name.
-fn summarize(status: &ClusterStatus) -> (String, Vec<&Problem>) {
+fn summarize<'a>(
+    status: &'a ClusterStatus,
+    observations: &Observations,
+) -> (String, Vec<&'a Problem>) {
+    if let Some(foreign) = &observations.foreign_cluster {
+        return (foreign.to_string(), Vec::new());
+    }
+    if observations.is_empty() {
+        return (describe_silence(observations), Vec::new());
+    }
     let (halts, mut problems): (Vec<&Problem>, Vec<&Problem>) = status
         .problems
         .iter()

@@ -16,6 +16,7 @@ pub(super) const MEMBER_PLACEHOLDERS: &str = "--nodes ID=HOST:PORT,ID=HOST:PORT,
 pub(crate) struct VerifyCommand<'a> {
     pub state_dirs: &'a [PathBuf],
     pub expected_file: Option<&'a Path>,
+    pub network: Option<&'a str>,
     pub release: Option<Release>,
     pub is_preflight: bool,
     pub user: Option<&'a User>,
@@ -38,6 +39,9 @@ impl VerifyCommand<'_> {
         let mut command = self.without_flags();
         if let Some(file) = self.expected_file {
             command += &format!(" --expect {}", shell_quote_path(file));
+        }
+        if let Some(network) = self.network {
+            command += &format!(" {}", flag_with_value("--network", &shell_quote(network)));
         }
         if let Some(release) = &self.release {
             command += &format!(" --for {}", release.name);

@@ -406,6 +406,7 @@ mod tests {
             listed_as: None,
             announced_address: None,
             has_wrong_url: false,
+            is_foreign: false,
             own_address: None,
         });
         sampler

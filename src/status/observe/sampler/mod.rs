@@ -137,9 +137,19 @@ impl<'a> Sampler<'a> {
     /// Takes a sample. Unless an op-node's own address fails, it sends no request that makes a
     /// follower log a warning.
     pub(super) fn sample(&mut self) -> Sample {
-        let responses = self.query_conductors();
+        let mut responses = self.query_conductors();
+        let foreign_cluster = self.roster.find_foreign_cluster(&responses);
+        // The op-node beside a misdirected op-conductor is probably that of the other chain too. If
+        // only another cluster responds, that goes for every op-node.
+        for (contact, response) in &mut responses {
+            if foreign_cluster.is_some() || self.is_misdirected(contact, response) {
+                contact.op_node = None;
+                contact.is_foreign = true;
+            }
+        }
         let mut observations = Observations {
             vantage: self.vantage,
+            foreign_cluster: foreign_cluster.map(Box::new),
             ..Observations::default()
         };
         let results = map_concurrently(&responses, |(contact, response)| {
@@ -179,6 +189,14 @@ impl<'a> Sampler<'a> {
             taken_at,
             has_open_requests: self.silent_addresses.take_has_open_requests(),
         }
+    }
+
+    /// Returns whether the members file shows that the URL of `contact` leads to another cluster.
+    fn is_misdirected(&self, contact: &Contact, response: &ConductorResponse) -> bool {
+        response.as_ref().is_ok_and(|response| {
+            self.roster.is_foreign(response)
+                && self.roster.accept(contact, response.clone()) == Err(NoResponse::OtherCluster)
+        })
     }
 
     /// Queries every op-conductor once, including those that the responses lead to.
@@ -226,6 +244,7 @@ impl<'a> Sampler<'a> {
         // Only an op-conductor that acts as the leader returns the responses of its backends. A
         // possible load balancer is not asked, because it may choose another server this time.
         let forwards_calls = contact.identity != Identity::Guessed
+            && !contact.is_foreign
             && response
                 .as_ref()
                 .is_ok_and(|conductor| conductor.is_leader || conductor.has_override)
@@ -399,7 +418,17 @@ impl<'a> Sampler<'a> {
             .iter()
             .filter(|sample| sample.server.conductor.is_ok())
             .find_map(|sample| sample.proxied_config);
-        let direct_config = samples.iter().find_map(|sample| sample.direct_config);
+        // Next come the op-nodes of the servers whose op-conductors respond as members.
+        let direct_config = samples
+            .iter()
+            .filter(|sample| sample.direct_config.is_some())
+            .min_by_key(|sample| {
+                (
+                    sample.server.is_in_other_cluster(),
+                    sample.server.conductor.is_err(),
+                )
+            })
+            .and_then(|sample| sample.direct_config);
         self.rollup_config = proxied_config
             .or(direct_config)
             .unwrap_or(self.rollup_config);

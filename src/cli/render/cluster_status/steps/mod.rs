@@ -25,7 +25,9 @@ use server::{
     restart_conductor, restart_idle_leader, restore_deleted_databases, restore_quorum,
     start_conductor, start_initial_leader, verify_state_files,
 };
-pub(super) use unobserved::{for_unobserved_cluster, name_a_target, run_as_root};
+pub(super) use unobserved::{
+    for_foreign_cluster, for_unobserved_cluster, name_a_target, run_as_root,
+};
 
 use super::commands;
 use crate::cli::render::actions::{ActionId, ConditionId, Instruction, RenderedStep};

@@ -1,10 +1,11 @@
-//! Steps for a host whose cluster could not be queried.
+//! Steps for a cluster that could not be queried.
 
 use std::path::Path;
 
 use super::{manual_step, step};
 use crate::cli::render::actions::{ActionId, RenderedStep};
 use crate::cli::render::cluster_status::commands;
+use crate::status::observation::ForeignCluster;
 use crate::status::observe::NotObserved;
 
 /// Returns the step for a local op-conductor, with the directory `dir` and the process `pid`, whose
@@ -35,6 +36,15 @@ pub(crate) fn for_unobserved_cluster(
             manual_step(ActionId::ReportCheckFailure, "Report this failure as a bug")
         }
     }
+}
+
+/// Returns the step for a members file whose URLs lead to another cluster.
+pub(crate) fn for_foreign_cluster(foreign: &ForeignCluster) -> RenderedStep {
+    let mut text = foreign.hint();
+    if let Some(initial) = text.get_mut(..1) {
+        initial.make_ascii_uppercase();
+    }
+    manual_step(ActionId::CheckRunningCluster, &text)
 }
 
 /// Returns the step for a user who may not inspect an op-conductor.
