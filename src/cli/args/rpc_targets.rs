@@ -12,6 +12,7 @@ use super::secret::{self, Secret};
 use crate::cli::failure::Failure;
 use crate::cli::render::shell::conductor_flag;
 use crate::cli::render::text::{shell_quote, shell_quote_path};
+use crate::cluster::MembersFile;
 use crate::member::ListedVoting;
 use crate::rpc::{RpcAddress, RpcError};
 use crate::status::observe::{NamedCluster, RpcTarget, RpcTargetError};
@@ -36,6 +37,20 @@ pub(crate) struct RpcTargets {
     /// The flags with which a printed `member` command finds the same cluster. This is `None` if they
     /// would show a secret.
     pub(crate) member_flags: Option<String>,
+}
+
+/// The clusters that `status` checks.
+pub(crate) enum StatusTargets {
+    One(Box<RpcTargets>),
+    /// All networks of a members file that has several.
+    Networks(Vec<NetworkTargets>),
+}
+
+/// One of several networks of a members file.
+pub(crate) struct NetworkTargets {
+    pub(crate) name: String,
+    /// The op-conductors, or the mistake in the network's part of the file.
+    pub(crate) targets: Result<RpcTargets, Failure>,
 }
 
 impl RpcTargets {
@@ -232,10 +247,45 @@ pub(crate) fn from_members_file(
     let headers: Vec<&str> = header_lines.iter().map(Cow::as_ref).collect();
 
     let file = members_file::read(MEMBERS_FLAG, path)?;
+    from_network(&file, path, network, &headers)
+}
+
+/// Reads the URLs of all networks from the `config.toml` of op-conductor-ops.
+///
+/// # Errors
+/// Fails if the file cannot be read, or if none of its networks can be queried.
+pub(crate) fn from_all_networks(path: &Path, headers: &[Secret]) -> Result<StatusTargets, Failure> {
+    let header_lines = resolve_headers(headers)?;
+    let headers: Vec<&str> = header_lines.iter().map(Cow::as_ref).collect();
+
+    let file = members_file::read(MEMBERS_FLAG, path)?;
+    let names = file.network_names();
+    if names.len() < 2 {
+        let targets = from_network(&file, path, None, &headers)?;
+        return Ok(StatusTargets::One(Box::new(targets)));
+    }
+    let mut networks = Vec::new();
+    for name in names {
+        let targets = from_network(&file, path, Some(&name), &headers);
+        networks.push(NetworkTargets { name, targets });
+    }
+    if networks.iter().all(|network| network.targets.is_err()) {
+        networks.swap_remove(0).targets?;
+    }
+    Ok(StatusTargets::Networks(networks))
+}
+
+/// Returns the op-conductors of one `network` of `file`, which was read from `path`.
+fn from_network(
+    file: &MembersFile,
+    path: &Path,
+    network: Option<&str>,
+    headers: &[&str],
+) -> Result<RpcTargets, Failure> {
     let list = file
         .find_list_of_network(network)
         .map_err(|error| members_file::to_failure(MEMBERS_FLAG, path, error))?;
-    let mut cluster = NamedCluster::from_members_file(&file, list, &headers)
+    let mut cluster = NamedCluster::from_members_file(file, list, headers)
         .map_err(|error| members_failure(path, error))?;
     for address in cluster
         .targets
@@ -258,7 +308,7 @@ pub(crate) fn from_members_file(
         name,
         network: list.network.clone(),
         cluster,
-        voting: ListedVoting::new(&file, list),
+        voting: ListedVoting::new(file, list),
         member_flags: can_repeat.then_some(member_flags),
     })
 }

@@ -52,12 +52,22 @@ impl From<CiFormat> for Format {
     }
 }
 
+/// The way in which the text presents the clusters.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Layout {
+    /// Each cluster has its table of servers.
+    Details,
+    /// Each network of a members file has one row.
+    Overview,
+}
+
 /// The settings for a check of running clusters.
 pub(crate) struct RunningClusterCheck<'a> {
     /// The file of `--expect`.
     pub(super) expected: Option<ExpectedMembers>,
     pub(super) saved_blocks: Option<&'a Path>,
     pub(super) format: Format,
+    pub(super) layout: Layout,
     pub(super) verbosity: Verbosity,
     pub(super) junit: Option<&'a Path>,
     pub(super) html: Option<&'a Path>,
@@ -113,7 +123,21 @@ impl RunningClusterCheck<'_> {
         assign_saved_blocks(&mut conductors, saved);
 
         let netns_id = processes.own_netns_id();
-        match observe_clusters(&targets.cluster, &conductors, netns_id, timeouts, request) {
+        self.observe_beside(targets, &conductors, netns_id, saved, timeouts, request)
+    }
+
+    /// Returns a report for each cluster of the `targets`. `conductors` are those of this host, and
+    /// `netns_id` identifies the network namespace of this process.
+    pub(super) fn observe_beside(
+        &self,
+        targets: &RpcTargets,
+        conductors: &[ConductorProcess],
+        netns_id: Option<u64>,
+        saved: Option<&SavedBlocksPath>,
+        timeouts: StatusTimeouts,
+        request: CheckRequest<'_>,
+    ) -> Result<Vec<ClusterReport>, Failure> {
+        match observe_clusters(&targets.cluster, conductors, netns_id, timeouts, request) {
             ObservedClusters::Named(mut observations) => {
                 if !observations.is_empty() {
                     self.set_expected_members(&mut observations, targets.network.as_deref())?;
@@ -165,18 +189,30 @@ impl RunningClusterCheck<'_> {
         Ok(())
     }
 
+    fn render_text(&self, reports: &[ClusterReport]) -> String {
+        match self.layout {
+            Layout::Details => cluster_status::render_text(reports, self.verbosity),
+            Layout::Overview => cluster_status::render_overview(reports, self.verbosity),
+        }
+    }
+
     /// Writes the files of `--junit` and `--html`.
     pub(super) fn write_files(&self, reports: &[ClusterReport]) -> Result<(), Failure> {
-        let text = cluster_status::render_text(reports, self.verbosity);
-        let verdict = worst_verdict(reports);
-        cluster_status::write_report_files(reports, verdict, &text, self.junit, self.html)
+        if let Some(file) = self.junit {
+            cluster_status::write_junit(file, reports, self.verbosity)?;
+        }
+        if let Some(file) = self.html {
+            let text = self.render_text(reports);
+            cluster_status::write_html(file, reports, worst_verdict(reports), &text)?;
+        }
+        Ok(())
     }
 
     /// Writes the report files and prints `reports`.
     pub(super) fn write(&self, reports: &[ClusterReport]) -> Result<Verdict, Failure> {
         self.write_files(reports)?;
         let verdict = worst_verdict(reports);
-        let text = cluster_status::render_text(reports, self.verbosity);
+        let text = self.render_text(reports);
         match self.format {
             Format::Text => print(&text)?,
             Format::Json => print_as_json(reports, verdict)?,
@@ -258,7 +294,7 @@ fn assign_saved_blocks(conductors: &mut [ConductorProcess], saved: Option<&Saved
     }
 }
 
-fn worst_first(mut reports: Vec<ClusterReport>) -> Vec<ClusterReport> {
+pub(super) fn worst_first(mut reports: Vec<ClusterReport>) -> Vec<ClusterReport> {
     reports.sort_by_key(|report| Reverse(report.urgency()));
     reports
 }
@@ -290,8 +326,9 @@ fn print_as_json(clusters: &[ClusterReport], verdict: Verdict) -> Result<(), Fai
     if let Some(status) = clusters.first().and_then(ClusterReport::status) {
         output = output.with_running_outlook(status);
     }
-    print_json(&OutputWithError {
-        output,
-        error: clusters.first().and_then(ClusterReport::connection_error),
-    })
+    let error = match clusters {
+        [only] => only.connection_error(),
+        _ => None,
+    };
+    print_json(&OutputWithError { output, error })
 }

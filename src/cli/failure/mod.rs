@@ -282,7 +282,7 @@ impl Failure {
     }
 
     /// Returns the error and all its causes, separated by colons.
-    fn message(&self) -> Message {
+    pub(crate) fn message(&self) -> Message {
         Message::from_chain(&self.error)
     }
 

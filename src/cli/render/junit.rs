@@ -100,7 +100,8 @@ pub(crate) fn with_verdict(mut suite: TestSuite, verdict: Verdict, reason: &str)
     suite
 }
 
-fn case_status(verdict: Verdict) -> TestCaseStatus {
+/// Returns the status of a test case that has this `verdict`.
+pub(crate) fn case_status(verdict: Verdict) -> TestCaseStatus {
     match verdict {
         Verdict::Passed => TestCaseStatus::success(),
         Verdict::Failed => TestCaseStatus::non_success(NonSuccessKind::Failure),

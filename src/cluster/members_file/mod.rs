@@ -189,7 +189,8 @@ impl MembersFile {
         Some(own_path.parent()?.join(cert_path))
     }
 
-    fn network_names(&self) -> Vec<String> {
+    /// Returns the names of all networks. The list is empty if the file names none.
+    pub(crate) fn network_names(&self) -> Vec<String> {
         self.lists
             .iter()
             .filter_map(|list| list.network.clone())

@@ -73,8 +73,14 @@ fn verify_compares_the_state_with_the_selected_network() {
 fn default_cluster_ranks_below_the_flags_variables_and_settings_of_a_command() {
     let default = [DEFAULT_CLUSTER, ("CLUSTER_NETWORK", "two")];
     for (line, table) in COMMANDS {
+        // Without a network, only `status` accepts the file, and begins with the first network.
+        let error_without_network = if line == "status" {
+            "\"first\""
+        } else {
+            "--network NAME"
+        };
         for (flag, value, error) in [
-            ("members", "networks.toml", "--network NAME"),
+            ("members", "networks.toml", error_without_network),
             (
                 "conductor-rpc",
                 "http://127.0.0.1:0",

@@ -4,6 +4,7 @@
 //! op-conductors that happen to run on this host. tests/oracle/cluster_status covers that form.
 
 mod arguments;
+mod networks;
 mod output;
 mod repetition;
 mod report_formats;

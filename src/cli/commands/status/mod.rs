@@ -1,5 +1,6 @@
 //! The `status` command, which shows the health of a running cluster.
 
+mod networks;
 mod repeat;
 
 use std::path::PathBuf;
@@ -8,9 +9,9 @@ use std::time::Duration;
 use anyhow::anyhow;
 use repeat::RepeatedCheck;
 
-use super::running_cluster::{Format, RunningClusterCheck, read_expected_members};
+use super::running_cluster::{Format, Layout, RunningClusterCheck, read_expected_members};
 use crate::cli::args::cluster::ClusterRpcOptions;
-use crate::cli::args::rpc_targets::{self, RpcTargets};
+use crate::cli::args::rpc_targets::{self, StatusTargets};
 use crate::cli::args::values::{parse_duration, parse_timeout, report_path_in_existing_dir};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::output_file::check_distinct_reports;
@@ -34,6 +35,9 @@ Without a URL, `status` queries the op-conductors of this host and the other
 members of their clusters. With one URL, it expects the other members on the
 same RPC port. If ports are forwarded, give the URL of every server. For https,
 SSL_CERT_FILE names the trusted certificates. Proxy variables are not used.
+
+If the file of --members has several networks and --network selects none, all
+of them are checked, and the one in the worst state sets the exit status.
 
 `status` sends only read-only requests, and runs none of the commands that it
 prints. In the table, * marks a server on this host, and ? is a value that is
@@ -121,9 +125,19 @@ pub(crate) struct Options {
 impl Options {
     /// Checks the cluster that the arguments name or, without any, the clusters of this host.
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
+        let targets = self.targets()?;
+        let layout = match targets {
+            StatusTargets::One(_) => Layout::Details,
+            StatusTargets::Networks(_) => Layout::Overview,
+        };
+        // The directories are found by server id, and several chains can have the same ids.
+        if layout == Layout::Overview && self.saved_blocks.is_some() {
+            let error = anyhow!("--saved-blocks applies only to one network");
+            return Err(Failure::new(error).hint("select a network with --network NAME"));
+        }
         let check = RepeatedCheck {
-            targets: self.targets()?,
-            check: self.single_check()?,
+            targets,
+            check: self.single_check(layout)?,
             timeouts: self.timeout.map_or_else(
                 StatusTimeouts::default,
                 StatusTimeouts::from_request_timeout,
@@ -144,10 +158,15 @@ impl Options {
     }
 
     /// Returns the op-conductors that the arguments name.
-    fn targets(&self) -> Result<RpcTargets, Failure> {
+    fn targets(&self) -> Result<StatusTargets, Failure> {
         let headers = &self.cluster.rpc_header;
         if !self.urls.is_empty() {
-            return rpc_targets::from_arguments(&self.urls, headers);
+            let targets = rpc_targets::from_arguments(&self.urls, headers)?;
+            return Ok(StatusTargets::One(Box::new(targets)));
+        }
+        let selector = &self.cluster.selector;
+        if let (Some(path), None) = (&selector.members, &selector.network) {
+            return rpc_targets::from_all_networks(path, headers);
         }
         let targets = self.cluster.resolve()?;
         if targets.is_local() && !headers.is_empty() {
@@ -155,11 +174,11 @@ impl Options {
                 "--rpc-header requires --members, or the URL of an op-conductor"
             )));
         }
-        Ok(targets)
+        Ok(StatusTargets::One(Box::new(targets)))
     }
 
     /// Returns the settings that apply to each check.
-    fn single_check(&self) -> Result<RunningClusterCheck<'_>, Failure> {
+    fn single_check(&self, layout: Layout) -> Result<RunningClusterCheck<'_>, Failure> {
         check_distinct_reports(self.junit.as_deref(), self.html.as_deref())?;
         Ok(RunningClusterCheck {
             expected: read_expected_members(
@@ -168,6 +187,7 @@ impl Options {
             )?,
             saved_blocks: self.saved_blocks.as_deref(),
             format: self.format,
+            layout,
             verbosity: if self.verbose {
                 Verbosity::Verbose
             } else {

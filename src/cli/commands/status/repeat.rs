@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 
-use crate::cli::args::rpc_targets::RpcTargets;
+use super::networks::query_networks;
+use crate::cli::args::rpc_targets::StatusTargets;
 use crate::cli::commands::running_cluster::{Format, RunningClusterCheck, worst_verdict};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::cluster_status::{
@@ -24,7 +25,7 @@ const REPEAT_INTERVAL: Duration = Duration::from_secs(2);
 /// A check that can be repeated.
 pub(super) struct RepeatedCheck<'a> {
     pub(super) check: RunningClusterCheck<'a>,
-    pub(super) targets: RpcTargets,
+    pub(super) targets: StatusTargets,
     pub(super) timeouts: StatusTimeouts,
     pub(super) goal: Goal,
 }
@@ -32,7 +33,7 @@ pub(super) struct RepeatedCheck<'a> {
 impl RepeatedCheck<'_> {
     /// Checks once, and prints the result.
     pub(super) fn once(&self) -> Result<Verdict, Failure> {
-        self.check.write(&self.query(self.goal, &|_| {})?)
+        self.check.write(&self.query(self.goal, &|_, _| {})?)
     }
 
     /// Checks until all clusters pass, or the time of `wait` is over. Only the last result is
@@ -46,20 +47,21 @@ impl RepeatedCheck<'_> {
                 time_left: wait.time_left.saturating_sub(started.elapsed()),
                 ..wait
             });
-            let reports = self.query(goal, &|awaited| {
+            let reports = self.query(goal, &|cluster, awaited| {
+                let prefix = self.prefix(cluster);
                 if let Some(message) = describe_awaited(awaited)
-                    && progress.is_new(topic(awaited))
+                    && progress.is_new(prefix.clone() + &topic(awaited))
                 {
-                    notice(message);
+                    notice(prefix + &message);
                 }
             })?;
             if worst_verdict(&reports) == Verdict::Passed || started.elapsed() >= wait.time_left {
                 return self.check.write(&reports);
             }
             if let Some(report) = reports.first()
-                && progress.is_new(failure_topic(report))
+                && progress.is_new(self.prefix(&report.name) + &failure_topic(report))
             {
-                notice(describe_failed_check(report));
+                notice(self.prefix(&report.name) + &describe_failed_check(report));
             }
             goal.has_previous_check_failed = true;
             sleep(REPEAT_INTERVAL);
@@ -74,15 +76,20 @@ impl RepeatedCheck<'_> {
         let mut printed: Vec<Situation> = Vec::new();
         loop {
             let suspicions = DistinctMessages::default();
-            let reports = self.query(goal, &|awaited| {
+            let reports = self.query(goal, &|cluster, awaited| {
+                let prefix = self.prefix(cluster);
+                // The messages about the clusters of this host do not tell them apart.
+                let mut situations = printed
+                    .iter()
+                    .filter(|situation| self.prefix(situation.cluster()) == prefix);
                 if let Awaited::Confirmation(problem) = awaited
                     && is_text
-                    && !printed.iter().any(|situation| situation.has(problem))
-                    && suspicions.is_new(topic(awaited))
+                    && !situations.any(|situation| situation.has(problem))
+                    && suspicions.is_new(prefix.clone() + &topic(awaited))
                 {
                     // If stdout fails, so does the report that follows.
                     _ = print_lines(&[&format!(
-                        "Unconfirmed at {:.0}: {problem}",
+                        "Unconfirmed at {:.0}: {prefix}{problem}",
                         Timestamp::now()
                     )]);
                 }
@@ -110,17 +117,38 @@ impl RepeatedCheck<'_> {
         }
     }
 
+    /// Returns the beginning of a message about `cluster`, which names it if it is one of several
+    /// networks.
+    fn prefix(&self, cluster: &str) -> String {
+        match self.targets {
+            StatusTargets::One(_) => String::new(),
+            StatusTargets::Networks(_) => format!("{cluster}: "),
+        }
+    }
+
+    /// Checks all clusters once. `on_progress` gets the name of the targets that it concerns.
     fn query(
         &self,
         goal: Goal,
-        on_progress: &(dyn Fn(&Awaited) + Sync),
+        on_progress: &(dyn Fn(&str, &Awaited) + Sync),
     ) -> Result<Vec<ClusterReport>, Failure> {
-        let request = CheckRequest {
-            goal,
-            on_progress,
-            ..CheckRequest::default()
-        };
-        self.check.query(&self.targets, self.timeouts, request)
+        match &self.targets {
+            StatusTargets::One(targets) => {
+                let request = CheckRequest {
+                    goal,
+                    on_progress: &|awaited| on_progress(&targets.name, awaited),
+                    ..CheckRequest::default()
+                };
+                self.check.query(targets, self.timeouts, request)
+            }
+            StatusTargets::Networks(networks) => Ok(query_networks(
+                &self.check,
+                networks,
+                self.timeouts,
+                goal,
+                on_progress,
+            )),
+        }
     }
 }
 

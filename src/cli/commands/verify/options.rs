@@ -128,6 +128,7 @@ impl CheckOptions {
             expected: read_expected_members(self.expect.as_deref(), self.network.as_deref())?,
             saved_blocks: None,
             format,
+            layout: running_cluster::Layout::Details,
             verbosity: self.verbosity(),
             junit: self.junit.as_deref(),
             html: self.html.as_deref(),

@@ -2,44 +2,54 @@
 
 use std::path::Path;
 
+use quick_junit::TestSuite;
+
 use super::ClusterReport;
-use super::text::state_word;
+use super::text::{render_text, state_word};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::output::print_workflow_commands;
 use crate::cli::render::output_file::write_report;
 use crate::cli::render::text::ResultWord;
+use crate::cli::render::verbosity::Verbosity;
 use crate::cli::render::{github, html, junit};
 use crate::report::Severity;
+use crate::report::junit::test_case;
 
 /// The name of the test suite. CI systems track a test by this name, so it is the same for
 /// `verify` and `status`.
 const REPORT_NAME: &str = "verify";
 
-/// Writes `text` to the JUnit and HTML reports that were requested.
-pub(crate) fn write_report_files(
+/// Writes a JUnit report with a test case for each cluster. The case has the name of its cluster, so
+/// that CI systems can merge the reports of several chains.
+pub(crate) fn write_junit(
+    file: &Path,
+    reports: &[ClusterReport],
+    verbosity: Verbosity,
+) -> Result<(), Failure> {
+    let mut suite = TestSuite::new(REPORT_NAME);
+    for report in reports {
+        let text = render_text(std::slice::from_ref(report), verbosity);
+        let status = junit::case_status(report.verdict());
+        suite.add_test_case(test_case(REPORT_NAME, &report.name, status, &text));
+    }
+    junit::write(file, suite)
+}
+
+/// Writes `text` as an HTML report.
+pub(crate) fn write_html(
+    file: &Path,
     reports: &[ClusterReport],
     verdict: Verdict,
     text: &str,
-    junit_file: Option<&Path>,
-    html_file: Option<&Path>,
 ) -> Result<(), Failure> {
-    if let Some(file) = junit_file {
-        junit::write(
-            file,
-            junit::verdict_suite(REPORT_NAME, "cluster", verdict, text),
-        )?;
-    }
-    if let Some(file) = html_file {
-        let title = reports
-            .first()
-            .map_or(result_word(verdict), |report| state_word(report.state()));
-        write_report(
-            "--html",
-            file,
-            &html::text_page("status", verdict, title, text),
-        )?;
-    }
-    Ok(())
+    let title = reports
+        .first()
+        .map_or(result_word(verdict), |report| state_word(report.state()));
+    write_report(
+        "--html",
+        file,
+        &html::text_page("status", verdict, title, text),
+    )
 }
 
 /// Prints `text` as an annotation for GitHub Actions, and appends it to the summary of the job.

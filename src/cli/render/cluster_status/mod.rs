@@ -5,6 +5,7 @@ mod ci_reports;
 mod commands;
 mod durability;
 mod json;
+mod overview;
 mod progress;
 mod prometheus;
 mod steps;
@@ -17,8 +18,9 @@ mod watchers;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-pub(crate) use ci_reports::{print_for_github, write_report_files};
+pub(crate) use ci_reports::{print_for_github, write_html, write_junit};
 pub(crate) use json::to_json;
+pub(crate) use overview::render_overview;
 pub(crate) use progress::{Situation, describe_awaited, describe_failed_check};
 pub(crate) use prometheus::render_gauges;
 pub(crate) use text::{render_one_line, render_text, render_text_without_steps};
@@ -40,7 +42,7 @@ use crate::status::{choose_next_step, classify};
 #[derive(Debug)]
 pub(crate) struct ClusterReport {
     /// The state directory of a local server, the network of a members file, or the first URL.
-    name: String,
+    pub(crate) name: String,
     outcome: CheckOutcome,
     step: Option<RenderedStep>,
     /// The members whose suffrage differs from the members file.
@@ -94,7 +96,11 @@ impl ClusterReport {
     }
 
     /// Creates the report for a cluster that could not be queried.
-    fn unchecked(name: String, reason: String, step: Option<RenderedStep>) -> ClusterReport {
+    pub(crate) fn unchecked(
+        name: String,
+        reason: String,
+        step: Option<RenderedStep>,
+    ) -> ClusterReport {
         ClusterReport {
             name,
             outcome: CheckOutcome::Unchecked { reason },

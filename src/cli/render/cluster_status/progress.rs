@@ -105,6 +105,11 @@ impl Situation {
         }
     }
 
+    /// Returns the name of the cluster.
+    pub(crate) fn cluster(&self) -> &str {
+        &self.cluster
+    }
+
     /// Returns whether the report has `problem`, on the same servers.
     pub(crate) fn has(&self, problem: &Problem) -> bool {
         let mut problems = self.problems.iter();

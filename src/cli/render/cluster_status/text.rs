@@ -23,7 +23,7 @@ use crate::text::one_line;
 /// The number of problems that are listed below the table without `--verbose`.
 const MAX_LISTED_PROBLEMS: usize = 2;
 /// The cell for a value that is not known from here.
-const UNKNOWN: &str = "?";
+pub(super) const UNKNOWN: &str = "?";
 
 /// Renders each cluster with its next step.
 pub(crate) fn render_text(reports: &[ClusterReport], verbosity: Verbosity) -> String {
@@ -74,7 +74,6 @@ fn status_sections(
     cluster_count: usize,
     verbosity: Verbosity,
 ) -> Vec<String> {
-    let word = state_word(report.state());
     let name_line = if cluster_count > 1 {
         wrap("Cluster: ", 2, &report.name)
     } else {
@@ -85,12 +84,10 @@ fn status_sections(
             status,
             observations,
         } => (status, observations),
-        CheckOutcome::Unchecked { reason } => {
-            return vec![paragraph(&format!("{word}: {reason}")) + &name_line];
-        }
+        CheckOutcome::Unchecked { .. } => return vec![paragraph(&headline(report)) + &name_line],
     };
 
-    let (summary, other_problems) = summarize(status, observations);
+    let (_, other_problems) = summarize(status, observations);
     let mut details = problem_lines(&other_problems, verbosity)
         + &connection_lines(status, observations, verbosity)
         + &op_node_lines(status, observations)
@@ -128,12 +125,24 @@ fn status_sections(
     details += &durability_lines(report, status, verbosity);
 
     let mut sections = vec![
-        paragraph(&format!("{word}: {summary}")) + &name_line,
+        paragraph(&headline(report)) + &name_line,
         server_table(&status.servers, verbosity),
         details,
     ];
     sections.retain(|section| !section.is_empty());
     sections
+}
+
+/// Returns the state of a cluster, and the clause that sums it up.
+pub(super) fn headline(report: &ClusterReport) -> String {
+    let summary = match &report.outcome {
+        CheckOutcome::Checked {
+            status,
+            observations,
+        } => &summarize(status, observations).0,
+        CheckOutcome::Unchecked { reason } => reason,
+    };
+    format!("{}: {summary}", state_word(report.state()))
 }
 
 pub(super) fn state_word(state: State) -> &'static str {
@@ -600,6 +609,6 @@ fn describe_check(not_checked: &NotChecked) -> String {
 }
 
 /// Renders a step, whose text starts with a capitalized verb, and its command.
-fn step_section(step: &RenderedStep) -> String {
+pub(super) fn step_section(step: &RenderedStep) -> String {
     wrap("Next step: ", 0, &lowercase_initial(&step.text)) + &step.command_lines(2)
 }
