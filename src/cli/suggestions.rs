@@ -141,6 +141,27 @@ pub(super) fn verify_tip(flag: &str, argv: &Argv<'_>) -> Option<String> {
         .then(|| "to check state files, run `op-conductor-init verify DIR`".to_owned())
 }
 
+/// Returns a tip if the `flag` that clap has rejected is the one with which op-conductor-ops takes
+/// its config.toml.
+pub(super) fn members_tip(flag: &str, argv: &Argv<'_>) -> Option<String> {
+    if flag != "--config" && flag != "-c" {
+        return None;
+    }
+    let name = ["--members", "--expect"]
+        .into_iter()
+        .find(|name| argv.flag(name).is_some());
+    match name {
+        Some(name) => Some(format!(
+            "give the config.toml of op-conductor-ops in {name}"
+        )),
+        None if argv.subcommand_name().is_none() => Some(
+            "give the config.toml of op-conductor-ops in --members, after the name of the command"
+                .to_owned(),
+        ),
+        None => None,
+    }
+}
+
 /// Returns a tip if the `argument` that clap has rejected is a URL that lacks its flag.
 pub(super) fn url_tip(argument: &str, argv: &Argv<'_>) -> Option<String> {
     argv.flag("--conductor-rpc")?;

@@ -69,6 +69,7 @@ fn improve_suggestions(error: &mut clap::Error, argv: &Argv<'_>) {
     {
         tip = tip
             .or_else(|| suggestions::alias_tip(flag, argv))
+            .or_else(|| suggestions::members_tip(flag, argv))
             .or_else(|| suggestions::url_tip(flag, argv))
             .or_else(|| suggestions::retention_tip(flag, argv))
             .or_else(|| suggestions::verify_tip(flag, argv))

@@ -22,7 +22,7 @@ pub(crate) struct ClusterSelector {
     #[arg(long, value_name = "FILE")]
     pub(crate) members: Option<PathBuf>,
 
-    /// Network of the cluster, if the file of --members has several
+    /// Network to use, if the file of --members has several
     #[arg(long, value_name = "NAME", requires = "members")]
     pub(crate) network: Option<String>,
 

@@ -52,28 +52,28 @@ const COMMAND_FLAGS: [(&str, &str); 21] = [
     ("gate", "sample target upgrade junit html format"),
     (
         "generate",
-        "nodes members initial-leader execution-rpc output-dir dry-run force only",
+        "nodes members network initial-leader execution-rpc output-dir dry-run force only",
     ),
     ("handover", "from to conductor follower"),
     ("log", ""),
     ("log cut", "after allow dry-run format"),
     ("log export", "tail payloads"),
     ("log search", "type term block format"),
-    ("member pause", "all members dry-run format"),
-    ("member resume", "all members yes dry-run format"),
+    ("member pause", "all members network dry-run format"),
+    ("member resume", "all members network yes dry-run format"),
     ("recover apply", "output-dir only execution-rpc dry-run"),
     (
         "recover plan",
         "output execution-rpc op-nodes allow set remove verbose",
     ),
-    ("replay", "members dry-run"),
+    ("replay", "members network dry-run"),
     ("restore", "execution-rpc dry-run force allow"),
     ("salvage", "output-dir in-place dry-run format"),
-    ("status", "members wait watch verbose format"),
+    ("status", "members network wait watch verbose format"),
     ("undo", "execution-rpc dry-run force allow"),
     ("verify", "execution-rpc expect preflight verbose format"),
 ];
-const COMMON_FLAGS: &str = "output output-dir members dry-run allow verbose format";
+const COMMON_FLAGS: &str = "output output-dir members network dry-run allow verbose format";
 /// The short help cuts a description at the first of these.
 const CLAUSE_SEPARATORS: [&str; 5] = [". ", ": ", "; ", " (", " ["];
 /// The beginning of the top-level help. clap cannot group subcommands, so their list follows as text.

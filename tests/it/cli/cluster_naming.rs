@@ -49,6 +49,24 @@ fn one_variable_or_setting_names_the_cluster_of_every_command() {
 }
 
 #[test]
+fn config_flag_of_op_conductor_ops_gets_a_tip() {
+    let dir = temp_dir();
+    for (line, flag) in [
+        ("status --config config.toml", "--members"),
+        ("member list -c config.toml", "--members"),
+        ("generate --config=config.toml", "--members"),
+        ("-c config.toml status", "--members"),
+        ("verify --config config.toml", "--expect"),
+    ] {
+        run_line(dir.path(), line)
+            .expect_exit(2)
+            .expect_in_stderr(&format!(
+                "tip: give the config.toml of op-conductor-ops in {flag}"
+            ));
+    }
+}
+
+#[test]
 fn verify_compares_the_state_with_the_selected_network() {
     let dir = temp_dir();
     let networks = "networks.one.sequencers = ['first']\nsequencers.first.raft_addr = 'a:1'\n\

@@ -137,13 +137,13 @@ pub(crate) struct Options {
     #[arg(long, value_name = "TERM")]
     initial_term: Option<u64>,
 
-    /// Network name to record in cluster.json, such as the name of the chain. If the --members
-    /// file describes several networks, this flag selects one
+    /// Network name to record in cluster.json. It is usually the name of the chain. If the
+    /// --members file describes several networks, this flag selects one
     #[arg(long, value_name = "NAME")]
     network: Option<String>,
 
-    /// Directory to create the server directories in. It corresponds to op-conductor's
-    /// --raft.storage.dir
+    /// Directory for the state. Each server gets a subdirectory, so this corresponds to
+    /// op-conductor's --raft.storage.dir
     #[arg(long, value_name = "DIR", default_value = "./raft-state")]
     output_dir: PathBuf,
 
