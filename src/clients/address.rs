@@ -101,19 +101,33 @@ pub(crate) fn find_client_before_start(id: &str, storage_dir: &Path) -> Option<C
 /// Splits a value of `--execution-rpc` into server ids and URLs. A URL can contain commas, so they
 /// separate clients only if every part has the form `ID=URL`.
 pub(crate) fn split_client_list(value: &str) -> Vec<(Option<&str>, &str)> {
-    let parts = value
-        .split(',')
-        .map(str::trim)
-        .filter(|part| !part.is_empty());
-    let clients: Vec<_> = parts.map(split_server_id).collect();
-    let is_list = !clients.is_empty()
-        && clients
-            .iter()
-            .all(|(id, url)| id.is_some() && (url.contains("://") || url.starts_with('@')));
-    if is_list {
-        return clients;
+    let parts = value.split(',').map(str::trim);
+    let parts = Vec::from_iter(parts.filter(|part| !part.is_empty()));
+    if !parts.is_empty() && parts.iter().all(|part| is_list_item(part)) {
+        return parts.into_iter().map(split_server_id).collect();
     }
     vec![split_server_id(value)]
+}
+
+/// Returns whether `value` was meant as a list of clients, but is not one. As a single URL, it would
+/// leave every other client unchecked. A URL that only looks like a list can be passed as `@FILE`.
+pub(crate) fn is_malformed_list(value: &str) -> bool {
+    split_client_list(value).into_iter().any(|(id, url)| {
+        // After a `?`, a separator is part of a query, and before an `@`, part of a password.
+        let (before_query, _) = url.split_once('?').unwrap_or((url, ""));
+        let after_password = before_query.rsplit('@').next().unwrap_or_default();
+        let has_other_id = later_items(after_password).any(|item| item.contains('='));
+        (id.is_some() && has_other_id) || later_items(url).any(|item| item.contains("://"))
+    })
+}
+
+fn later_items(text: &str) -> impl Iterator<Item = &str> {
+    text.split([',', ';']).skip(1)
+}
+
+fn is_list_item(item: &str) -> bool {
+    let (id, url) = split_server_id(item);
+    id.is_some() && (url.contains("://") || url.starts_with('@'))
 }
 
 /// Splits `[ID=]URL` into the server id and the URL.
@@ -145,5 +159,35 @@ pub(crate) fn check_server_ids<'a>(
             known: known.into_iter().map(str::to_owned).collect(),
         }),
         _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_malformed_list;
+
+    #[test]
+    fn list_with_a_mistake_is_not_taken_for_one_url() {
+        for value in [
+            "a=http://h:8545/,b=http://h:8545/,c=h:8545",
+            "a=http://h/rpc,b=",
+            "a=http://h/rpc,b=h:8545",
+            "a=http://h/rpc,http://i/rpc",
+            "http://h/rpc,http://i/rpc",
+            "a=http://h/;b=http://i/",
+            "a=http://h/,b=http://i/;c=http://j/",
+            "a=http://h/?key=1,b=http://i/,c=j",
+        ] {
+            assert!(is_malformed_list(value), "{value}");
+        }
+        for value in [
+            "a=http://h/, b=http://i/,",
+            "a=@file,b=http://i/",
+            "http://h/a,b=c",
+            "a=http://h/?keys=1,b=2",
+            "a=http://user:x,y=z@h/",
+        ] {
+            assert!(!is_malformed_list(value), "{value}");
+        }
     }
 }

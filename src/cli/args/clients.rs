@@ -6,7 +6,7 @@ use anyhow::anyhow;
 
 use super::secret::{self, Secret};
 use crate::cli::failure::Failure;
-use crate::clients::{ClientAddress, split_client_list};
+use crate::clients::{ClientAddress, is_malformed_list, split_client_list};
 use crate::rpc::{Endpoint, RpcError};
 
 pub(super) const EXECUTION_RPC_FLAG: &str = "--execution-rpc";
@@ -75,6 +75,13 @@ pub(crate) fn resolve_clients(
 ) -> Result<Vec<ClientAddress>, Failure> {
     let mut clients = Vec::new();
     for value in values {
+        if is_malformed_list(value.expose()) {
+            let error = anyhow!("{EXECUTION_RPC_FLAG}: not every item of the list is ID=URL");
+            return Err(Failure::new(error).hint(
+                "give each client an id and a URL with http:// or https://, and separate them with \
+                 commas. If this is one URL, put it into a file, and pass @FILE",
+            ));
+        }
         for (server_id, url) in split_client_list(value.expose()) {
             let endpoint = resolve_endpoint(EXECUTION_RPC_FLAG, &url.to_owned().into(), headers)?;
             clients.push(ClientAddress::from_flag(server_id, endpoint));

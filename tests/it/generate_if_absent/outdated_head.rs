@@ -43,6 +43,21 @@ fn first_start_is_refused_if_another_server_has_later_blocks() {
 }
 
 #[test]
+fn mistake_in_the_list_of_clients_does_not_skip_the_comparison() {
+    let volume = Volume::new();
+    let outdated = start_client(main_branch(100));
+    let current = start_client(main_branch(103));
+    first_start(
+        &volume,
+        &format!("a={outdated}/,b={current}/,c=c:8545"),
+        &[],
+    )
+    .expect_exit(2)
+    .expect_in_stderr("ID=URL");
+    assert!(read_files(&volume.data()).is_empty());
+}
+
+#[test]
 fn later_start_asks_no_client() {
     let volume = Volume::new();
     volume.generate(&["--unsafe-head", V3_PAYLOAD_PATH]);
