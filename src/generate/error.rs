@@ -135,7 +135,7 @@ impl Error {
                 "to repair one server, start it with an empty directory and run `member add`, as \
                  `explain runbooks/replace-server` shows. If the cluster has lost its quorum, use \
                  `recover plan`. To start a new cluster, stop all servers, move these directories \
-                 out of the output directory, and run this command again"
+                 and those of the cluster's other servers out of the output directory, and run this command again"
             }
             Error::DiscardsBlocks { .. } => {
                 "to keep these blocks, start the servers on the current state, and send the blocks \

@@ -60,8 +60,8 @@ impl HeadError {
                  stop sequencing, stop every server, and move the generated state aside on every \
                  host. Only then correct the unsafe head on all hosts, with the latest block of the \
                  highest client, and repeat the first start. If the rollback is intended, roll \
-                 those clients back to block {} (`{ROLLBACK_RUNBOOK}`) and try again, or add \
-                 --allow GUARD-004",
+                 those clients back to block {} (`{ROLLBACK_RUNBOOK}`) and try again, or run this \
+                 command once by hand with --allow GUARD-004, which no variable can set",
                 head.number
             )),
             HeadError::ChainIsRunning { .. } => Some(
