@@ -189,10 +189,11 @@ pub(crate) fn check_conflicting_heads(nodes: &[Node]) -> Vec<Finding> {
 }
 
 /// Reports snapshots that differ from other servers' snapshots of the same entry. All servers apply
-/// the same entries in the same order, so their states at one index must be equal.
+/// the same entries in the same order, so their states at one index must be equal. A server
+/// with an unknown format is left out, because it can encode the same state differently.
 pub(crate) fn check_conflicting_snapshots(nodes: &[Node]) -> Vec<Finding> {
     let mut by_entry: BTreeMap<(Index, Term), Vec<(&Node, &SnapshotMeta)>> = BTreeMap::new();
-    for node in nodes {
+    for node in nodes.iter().filter(|node| !node.has_unknown_head()) {
         for snapshot in &node.snapshots.listed {
             by_entry
                 .entry((snapshot.index, snapshot.term))

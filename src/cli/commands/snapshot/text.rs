@@ -70,6 +70,9 @@ pub(super) fn render_snapshot(meta: &SnapshotMeta, state: Option<StateFile>) -> 
     ];
     match state.map(|state| state.head) {
         None => details.push(("Unsafe head", "unknown".to_owned())),
+        Some(Err(_)) if meta.size == 0 && state.is_some_and(|state| state.len == 0) => {
+            details.push(("Unsafe head", "none".to_owned()));
+        }
         Some(Err(error)) => details.push(("Unsafe head", error.to_string())),
         Some(Ok(head)) => {
             details.push((
