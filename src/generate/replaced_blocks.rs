@@ -1,8 +1,8 @@
 //! The final safety check of `generate --force`: the new unsafe head must keep every block of the
 //! replaced servers (GUARD-004). It is the check of `restore`, with two exceptions.
 //!
-//! - Blocks that provably belong to another chain are not counted, because resetting a devnet is what
-//!   `--force` is for.
+//! - Blocks that provably belong to an earlier chain are not counted, because resetting a devnet is
+//!   what `--force` is for. A head from before the reset is of another chain too, but is refused.
 //! - State without an unsafe head starts no sequencer, and so replaces no block by itself. A warning
 //!   names the stored block, from which the operator must continue.
 
@@ -37,13 +37,15 @@ pub(super) fn check_replaced_blocks(
         return Ok(findings);
     };
 
+    findings.extend(unknown_blocks_error(&servers));
     let new_branch = query_branch(&servers, &head, &ancestry, options);
     ancestry.insert_branch(new_branch.iter().copied());
     for server in &mut servers {
         server.tips.retain(|tip| {
             let block = BlockRef::from(&tip.block);
-            ancestry.fate(block, &head) != Fate::OtherChain
-                && !new_branch.iter().any(|new| new.is_of_other_chain(block))
+            let is_of_other_chain = ancestry.fate(block, &head) == Fate::OtherChain
+                || new_branch.iter().any(|new| new.is_of_other_chain(block));
+            !is_of_other_chain || head.timestamp < tip.block.timestamp
         });
     }
     let servers = Vec::from_iter(&servers);
@@ -103,6 +105,15 @@ fn stored_head_warning(servers: &[CurrentServer]) -> Option<Finding> {
          .replaced-<time>"
     );
     Some(Finding::warning(FindingId::RestoreLosesEntries, message).hint(hint))
+}
+
+/// Refuses to replace a server whose blocks are all in an unknown format, because nothing shows that
+/// the new head keeps them.
+fn unknown_blocks_error(servers: &[CurrentServer]) -> Option<Finding> {
+    let mut servers = servers.iter();
+    let server = servers.find(|server| server.has_unknown_head() && server.tips.is_empty())?;
+    let message = "the new state may discard every stored block, because their format is unknown";
+    Some(Finding::error(FindingId::RestoreLosesEntries, message).in_node(&server.name))
 }
 
 /// Warns if the latest blocks of any of `servers` cannot be read, and so cannot be compared.

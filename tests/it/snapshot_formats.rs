@@ -168,6 +168,17 @@ fn salvage_rebuilds_the_missing_file_of_an_empty_snapshot() {
 }
 
 #[test]
+fn empty_snapshot_is_shown_without_a_head() {
+    let dir = written_by_v0_9_9("empty-snapshot");
+    let show = run_line(dir.path(), "snapshot show state/a").expect_exit(0);
+    let line = show
+        .stdout
+        .lines()
+        .find(|line| line.starts_with("Unsafe head"));
+    assert!(line.unwrap().ends_with(" none"), "{show}");
+}
+
+#[test]
 fn truncated_snapshot_is_not_taken_for_an_empty_one() {
     let dir = written_by_v0_9_9("snapshot-with-block");
     let snapshot = first_path_in(dir.path().join("state/a/snapshots"));
@@ -220,6 +231,35 @@ fn intact_snapshot_in_an_unknown_format_only_leaves_the_head_unknown() {
         let report = run_line(dir, line).expect_exit(0).json();
         assert_eq!(report["plan"]["head"]["number"], LAST_BLOCK);
     }
+}
+
+#[test]
+fn snapshot_in_an_unknown_format_does_not_conflict_with_another_of_the_same_entry() {
+    let block = &valid_blocks()[OLD_COUNT];
+    let mixed = workspace_with_snapshot(&valid_blocks(), Some((OLD_COUNT, block)));
+    let upgraded = workspace_with_snapshot(&valid_blocks(), Some((OLD_COUNT, &compressed(block))));
+    let dir = mixed.path();
+    fs::remove_dir_all(dir.join("state/a")).unwrap();
+    copy_dir(&upgraded.path().join("state/a"), &dir.join("state/a"));
+    assert_eq!(problem_ids(&verify(dir, "state", 0)), [UNKNOWN_FORMAT]);
+    assert_starts_and_is_backed_up_and_restored(dir);
+}
+
+#[test]
+fn generate_replaces_a_wholly_unknown_head_only_with_the_override() {
+    let blocks: Vec<Vec<u8>> = valid_blocks()
+        .iter()
+        .map(|block| compressed(block))
+        .collect();
+    let unknown = workspace_with_snapshot(&blocks, Some((OLD_COUNT, &blocks[OLD_COUNT])));
+    let dir = unknown.path();
+    fs::write(dir.join("head.ssz"), &valid_blocks()[0]).unwrap();
+    let line = "generate --force --nodes a=a:1,b=b:1,c=c:1 --initial-leader a --output-dir state \
+                --unsafe-head head.ssz";
+    run_line(dir, line)
+        .expect_exit(1)
+        .expect_in_stderr("GUARD-004");
+    run_line(dir, &format!("{line} --allow GUARD-004")).expect_exit(0);
 }
 
 #[test]

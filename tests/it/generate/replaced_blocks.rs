@@ -85,6 +85,20 @@ fn head_that_discards_stored_blocks_needs_the_override() {
 }
 
 #[test]
+fn head_from_before_a_reset_needs_the_override() {
+    let dir = used_cluster();
+    let earlier = main_branch(100)[0].head().timestamp - 3600;
+    let parent = patched(V3_PAYLOAD, BLOCK_NUMBER_OFFSET, &9000_u64.to_le_bytes());
+    let parent = patched(&parent, TIMESTAMP_OFFSET, &earlier.to_le_bytes());
+    let block = Envelope::decode(&parent).unwrap().child().unwrap();
+    let flags = head_flags(&dir, &[block]);
+    force(&dir, &flags)
+        .expect_exit(1)
+        .expect_in_stderr("--allow GUARD-004");
+    force(&dir, &format!("{flags} --allow GUARD-004")).expect_exit(0);
+}
+
+#[test]
 fn blocks_in_corrupt_logs_are_seen() {
     let cluster = identical_servers(&block_chain(5));
     for id in ["a", "b", "c"] {
