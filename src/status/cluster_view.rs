@@ -119,6 +119,15 @@ impl<'a> ClusterView<'a> {
             >= self.quorum()
     }
 
+    /// Returns whether the leader is known, and a quorum of the voters is seen to be up or is
+    /// deliberately not asked.
+    pub(super) fn has_leader_with_quorum_in_sight(&self) -> bool {
+        let in_sight = self.voters().filter(|server| {
+            server.is_unmanaged || self.conductor_state(server).is_up() == Some(true)
+        });
+        self.leader.is_some() && in_sight.count() >= self.quorum()
+    }
+
     /// Returns whether the leader is known, and a quorum of the voters is seen to be up.
     pub(crate) fn has_leader_with_quorum(&self) -> bool {
         self.leader.is_some() && self.is_quorum_up()
@@ -147,6 +156,11 @@ impl<'a> ClusterView<'a> {
     /// Returns the leader if it belongs to another operator.
     pub(crate) fn unmanaged_leader(&self) -> Option<&'a ServerObservation> {
         self.leader.filter(|leader| leader.is_unmanaged)
+    }
+
+    /// Returns the leader that a report names: one that confirms its role, or cannot be asked to.
+    pub(crate) fn reported_leader(&self) -> Option<&'a ServerObservation> {
+        self.responding_leader().or(self.unmanaged_leader())
     }
 
     /// Returns whether the leader's op-node is sequencing, or `None` if that was not seen.

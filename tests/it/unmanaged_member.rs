@@ -81,6 +81,13 @@ fn unmanaged_voter_counts_in_the_quorum_but_is_not_checked_or_ready() {
 }
 
 #[test]
+fn lost_follower_beside_an_unmanaged_voter_degrades_the_cluster() {
+    let mixed = MixedCluster::start(2);
+    mixed.cluster.state().world.cut_power(1, 0);
+    assert_eq!(mixed.status(1)["state"], "degraded");
+}
+
+#[test]
 fn drafted_file_keeps_the_member_unmanaged_and_works_without_its_urls() {
     let mixed = MixedCluster::start(2);
     let draft = mixed.run("member list --format toml").expect_exit(0);
@@ -105,6 +112,8 @@ fn unmanaged_leader_leaves_the_state_unknown_and_no_step_starts_a_sequencer() {
         );
     };
     assert_unknown();
+    let list = mixed.run("member list --format json").expect_exit(2);
+    assert_eq!(list.json()["leader"], "a");
 
     let mut state = mixed.cluster.state();
     for server in &mut state.world.servers {

@@ -110,7 +110,7 @@ pub(crate) struct Report {
 
 impl Report {
     pub(super) fn record_membership(&mut self, observations: &Observations) {
-        let leader = ClusterView::new(observations).responding_leader();
+        let leader = ClusterView::new(observations).reported_leader();
         self.leader = leader.map(|leader| leader.id.clone());
         self.members = observations.members().cloned().collect();
     }

@@ -99,7 +99,7 @@ impl PauseRun<'_> {
     /// Sends the calls that `observations` allow, and records the state of each selected server.
     fn run_round(&mut self, observations: &Observations) -> Result<(), Obstacle> {
         let task = self.task;
-        let leader = ClusterView::new(observations).responding_leader();
+        let leader = ClusterView::new(observations).reported_leader();
         self.report.leader = leader.map(|leader| leader.id.clone());
         self.report.members = observations.members().cloned().collect();
         if task.selection == Selection::All {

@@ -258,7 +258,7 @@ fn state_while_producing(view: &ClusterView<'_>, problems: &[Problem]) -> State 
     }
     // A leader needs a quorum to produce blocks. If fewer voters are in sight, the fault may well
     // lie with this host's view, as behind a forwarded port.
-    if !view.has_leader_with_quorum() {
+    if !view.has_leader_with_quorum_in_sight() {
         return State::Unknown;
     }
     if problems.is_empty() {

@@ -52,6 +52,9 @@ pub(super) fn with_target_sampler<T>(
 ) -> T {
     let mut targets = distinct_targets(&cluster.targets, network);
     let inspected = map_concurrently(local_conductors, |process| {
+        if cluster.unmanaged.contains_process(process) {
+            return None;
+        }
         let mut local = run_beside(process, own_netns_id, || {
             LocalConductor::inspect(process, timeouts)
         })

@@ -105,9 +105,18 @@ impl UnmanagedMembers {
     /// Returns whether an entry has the id or the Raft address of `server`. The names in a file need
     /// not be the Raft ids.
     pub(crate) fn contains(&self, server: &Server) -> bool {
-        self.0
-            .iter()
-            .any(|entry| entry.id == server.id || is_same_endpoint(&entry.address, &server.address))
+        self.has_entry(&server.id, &server.address)
+    }
+
+    /// Returns whether `process` is the op-conductor of an entry.
+    pub(super) fn contains_process(&self, process: &ConductorProcess) -> bool {
+        let address = process.flags.advertised_address().unwrap_or_default();
+        self.has_entry(&process.id, &address)
+    }
+
+    fn has_entry(&self, id: &str, address: &str) -> bool {
+        let mut entries = self.0.iter();
+        entries.any(|entry| entry.id == id || is_same_endpoint(&entry.address, address))
     }
 }
 

@@ -55,10 +55,17 @@ impl ListOptions {
                 self.print_draft(&targets.name, &servers)?;
             }
         }
-        if report.leader.is_some() {
+        let view = ClusterView::new(&observations);
+        if view.responding_leader().is_some() {
             return Ok(Verdict::Passed);
         }
-        notice("note: no leader responds, so this list may be out of date");
+        let cause = match view.unmanaged_leader() {
+            Some(_) => "the leader is unmanaged and was not asked",
+            None => "no leader responds",
+        };
+        notice(format_args!(
+            "note: {cause}, so this list may be out of date"
+        ));
         Ok(Verdict::Inconclusive)
     }
 
