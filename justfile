@@ -159,7 +159,7 @@ cluster-simulation N="200" FIRST_SEED="0":
 cluster-simulation-new N="100":
     tests/cluster-seeds.sh new {{N}}
 
-# Test reads, backups and restores on a busy cluster for HOURS hours (see docs/development/measurements.md).
+# Test reads, backups and restores on a busy cluster for HOURS hours.
 soak HOURS:
     SOAK_MINUTES="$(({{HOURS}} * 60))" SOAK_SEED="${SOAK_SEED:-$(date +%s)}" \
         cargo test --features gate --test oracle active_cluster_soak -- --nocapture
@@ -181,7 +181,7 @@ screenshot:
     docs/images/gate-report.sh
 
 # The only breaking changes between these releases are flags that upstream has removed, which need no --accept.
-# The first run also builds each release, which takes about two minutes. docs/development/measurements.md has the results.
+# The first run also builds each release, which takes about two minutes.
 # Test every buildable op-conductor release, and the upgrades and rollbacks between them (about 15 minutes).
 releases:
     cargo run --features gate -- gate --target v0.1.0,v1.12.2,v0.7.3,v0.9.3,v0.9.4,v1.19.6 \

@@ -76,7 +76,12 @@ struct CacheAligned<T>(T);
 /// The permutation for AVX2 keeps 32-byte values on the stack, but does not align its frame, so it is
 /// fast only for some callers. [`CacheAligned`] aligns the frame of the caller. This function moves the
 /// stack pointer by another 16 bytes, which aligns the permutation's frame. Whether those bytes are
-/// needed depends on the size of that frame, and docs/development/benchmarks.md says how to check it.
+/// needed depends on the size of that frame.
+///
+/// If the benchmarks of blocks slow down after an update of Rust or of the `keccak` crate,
+/// disassemble a release build, and read the first instruction of `p1600_avx2`, which is
+/// `sub $N,%rsp`. The frame is aligned if N + 24 is a multiple of 32. Otherwise, call the
+/// permutation without this wrapper, and measure again.
 #[inline(never)]
 fn permute_all<B: Backend>(states: &mut CacheAligned<ParState1600<B>>) {
     B::get_par_f1600()(&mut states.0);
