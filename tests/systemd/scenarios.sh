@@ -486,7 +486,7 @@ listening_addresses() {
 
 ports_of_a_leader_move_to_its_address_in_the_cluster() {
     local commands published settings=/etc/op-conductor/op-conductor.env unit=/etc/systemd/system/op-node.service
-    commands=$(code_blocks docs/guides/systemd.md "Move the ports to the address in the cluster" sh)
+    commands=$(code_blocks docs/reference/versions.md "Move the ports to the address in the cluster" sh)
     # The server first gets the settings from which the guide starts.
     on_host 3 sed -i.original '/_ADDR=/s/=.*/=0.0.0.0/' "$settings"
     on_host 3 sed -i.original 's/%H.example/localhost/' "$unit"
