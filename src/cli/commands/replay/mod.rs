@@ -50,7 +50,8 @@ Exit status:
 ///
 /// Execution clients lose their latest blocks in a crash, and no sequencer can start without them.
 /// This command posts those blocks to op-node, and waits until the client has imported them. With
-/// --watch, it saves them before they leave the log, and replays them if nothing is in doubt.
+/// --watch, it saves them before they leave the log, and replays them if it can rule out a second
+/// sequencer.
 #[derive(Debug, Args)]
 #[command(
     after_help = HELP,
@@ -68,7 +69,8 @@ pub(crate) struct Options {
     #[arg(long, value_name = "DIR")]
     saved_blocks: Option<PathBuf>,
 
-    /// Keep running, save the blocks in every stall, and replay them if nothing is in doubt
+    /// Keep running, save the blocks in every stall, and replay them if no second sequencer can be
+    /// active
     #[arg(long, conflicts_with_all = ["yes", "dry_run"])]
     watch: bool,
 
