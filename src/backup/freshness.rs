@@ -3,6 +3,10 @@
 //! All clusters in the directory count, because nothing shows whether one has been retired or has
 //! lost its backup job. Only the members that have any backup count, because each host may have a
 //! directory of its own.
+//!
+//! Backups that are empty or dated in the future do not count. If two chains have the same ids and
+//! addresses, a recent backup of either one counts, because a stopped job looks like the reset of a
+//! devnet.
 
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};

@@ -2,6 +2,9 @@
 //!
 //! In a backup, a mismatch is corruption. But operators also copy a backup into the storage
 //! directory manually, and op-conductor then changes the files while the manifest stays.
+//!
+//! A renamed directory may be such a copy, so a mismatch in it is only a warning (BACKUP-008). It
+//! remains an error if the command selected the directory from a directory of backups.
 
 use std::path::Path;
 

@@ -4,6 +4,8 @@
 //! rarely withholds a backup, and is the most by which bbolt grows a file at once. (bbolt db.go grow,
 //! DefaultAllocSize) File systems are told apart by their device numbers, which differ between the
 //! subvolumes of btrfs and the datasets of ZFS although those share their space.
+//!
+//! The reserve also applies to `TMPDIR`, and to a file that receives standard output.
 
 use std::collections::BTreeSet;
 use std::fs::File;

@@ -13,6 +13,13 @@
 //! With a limit of one, pruning can leave one backup of each address, so the backups no longer
 //! alternate. The next run then reports the older backup's address as a former address, unless that
 //! address has a new backup. The older backup is still kept.
+//!
+//! If only the retired host keeps producing backups, the new address can be mistaken for a former
+//! one, and its older backups are then deleted.
+//!
+//! A backup is also kept if its verification result is better than that of all newer backups. That
+//! keeps the latest backup without blocks that are newer than this tool. One run waits for another,
+//! but on NFS only for one on the same host.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

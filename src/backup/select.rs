@@ -2,6 +2,15 @@
 //!
 //! The catalog says which cluster counts and who its members are. The selection then takes the latest
 //! backup of each member, and [`skipped`](super::skipped) checks the result.
+//!
+//! The cluster of the latest backup counts, except that `restore` prefers the cluster whose state
+//! it replaces. The selection is refused if another cluster may have later state, because a retired
+//! host may still be making backups. A retired server's backup is used only if it has the latest
+//! state, or if no other backup is usable.
+//!
+//! Backups are ordered by date and not by block number, because a reorg or a recovery can move a
+//! chain back. If the latest backup of a member is empty, `verify` checks that backup, although
+//! `gate` and `restore` use an older one.
 
 use std::path::{Path, PathBuf};
 

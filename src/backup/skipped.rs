@@ -2,6 +2,11 @@
 //!
 //! The check does not know how the backups were chosen. It compares the most advanced of them with
 //! every other backup in the directory, so that no later block is left behind unnoticed.
+//!
+//! If a skipped backup has later blocks of the same chain, or a newer backup is too corrupt to show
+//! its blocks, `restore` refuses to choose. `recover plan` adds a skipped backup with later blocks
+//! to its inputs. If that backup is corrupt, the plan must keep its blocks or be allowed to discard
+//! them (RECOVER-003). If an unreadable backup may be the latest one, both commands fail.
 
 use std::cmp::Reverse;
 use std::path::{Path, PathBuf};

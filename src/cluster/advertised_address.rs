@@ -5,6 +5,12 @@
 //! works, because the members connect to the addresses in the membership. But a voter identifies a
 //! candidate by the advertised address, so it can grant its vote to two such candidates in one term.
 //! (hashicorp/raft raft.go requestVote)
+//!
+//! In the supplied containers, the advertised name always resolves to the container's own address.
+//!
+//! `verify --preflight`, `status` and `generate --if-absent` read the flags from the running
+//! op-conductor, from its systemd unit, or from their own environment, and report nothing if they
+//! cannot find them. `generate --if-absent` refuses a server's first start, but no later one.
 
 use std::fmt;
 use std::net::IpAddr;

@@ -14,6 +14,9 @@
 //!
 //! If we cannot see the creator's locks, its stage is neither removed nor recovered until it has
 //! been idle for a long time.
+//!
+//! The partial files of a backup are thus deleted by the same host's next backup, or by another
+//! host's after 12 hours.
 
 use std::ffi::OsStr;
 use std::time::Duration;

@@ -10,6 +10,8 @@
 //!
 //! Only root can give a file away, so the last two apply only to root. For other users,
 //! `state::access` keeps the state accessible to its former owner.
+//!
+//! A backup belongs to the owner of the backup directory if that user owns all the copied files.
 
 use std::collections::HashMap;
 use std::fs::Metadata;

@@ -8,6 +8,9 @@
 //!
 //! While DNS fails, a program that takes over a kept address is noticed only if its own name is
 //! followed too, and still resolves.
+//!
+//! Docker can answer SERVFAIL for the name of a stopped container, so the old address of that
+//! container is kept too.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -4,6 +4,15 @@
 //! The check compares only blocks, so it holds across regenerated, recovered and renamed clusters.
 //! It never concludes from a higher term that a block was not committed. An earlier restore may
 //! have forked the history, and both branches can then have committed entries at the same index.
+//!
+//! Blocks in corrupt databases count too. A higher block with an earlier timestamp belongs to
+//! another chain. If the new head has a higher number and a later timestamp, but no log has the
+//! blocks in between, the two heads cannot be compared. The finding is then only a note, unless the
+//! current state is known to belong to another cluster.
+//!
+//! If one server is restored, a block on another branch of another server in the same directory is
+//! reported even if it was only proposed. `generate` accepts the loss of stored blocks that
+//! provably belong to another chain.
 
 mod current_server;
 

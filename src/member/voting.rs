@@ -1,4 +1,7 @@
 //! Compares the membership with the key `voting` of a members file.
+//!
+//! `status` only adds a note about a difference. It never recommends a demotion, because the file
+//! may be wrong.
 
 use super::Obstacle;
 use crate::cluster::{MemberList, MembersFile, is_same_endpoint};

@@ -14,6 +14,19 @@
 //!
 //! A snapshot's block is checked against its server's log. A last block whose length and content are
 //! both corrupt can pass as newer until the next block arrives.
+//!
+//! The number, hashes and timestamp of a newer block are still read, so the safety checks still
+//! apply. A longer layout is reported as `V4`, because it begins with the fields of V4. The
+//! commands treat newer blocks (PAY-012) as follows:
+//!
+//! - `generate --if-absent`, `verify`, `backup` and `restore` succeed with the warning.
+//! - `backups prune` also keeps the latest backup whose blocks were all checked.
+//! - `salvage` keeps every block. If it takes entries from lost pages, it reports a possible loss.
+//! - With a longer layout, `replay` refuses, and the watcher only saves the blocks. If only the
+//!   hash check fails, both attempt a replay, but the watcher reports `saves_only`.
+//! - `recover plan`, `gate`, and `generate` with such a block refuse. If only the hash calculation
+//!   has changed, `recover plan --allow RECOVER-005` keeps the stored block unchecked.
+//! - `verify --for` fails, unless the release is later than all known ones.
 
 use super::{EnvelopeError, HashMatch, Head};
 use crate::report::{Finding, FindingId};

@@ -5,6 +5,27 @@
 //! exceptions are the log of another program, a fork that compresses its entries, and a hard fork
 //! that has changed the encoding. If a log ends in such entries, its unsafe head is unknown, and
 //! the last readable block is only a lower bound.
+//!
+//! An entry of less than 64 bytes cannot hold a block, so it does not make the head unknown. If a
+//! readable block is followed by fewer than 16 undecodable entries that are long enough to be
+//! uncompressed blocks, those entries are corrupt (PAY-001).
+//!
+//! The commands treat an unknown head (PAY-003) as follows:
+//!
+//! - `verify` and `info` show the head as unknown. `verify` warns, and reports an execution client
+//!   only if the client is more than one block below the last readable block (PAY-010).
+//! - `verify --for` fails, unless the release is later than all known ones.
+//! - `generate --if-absent`, `backup` and `restore` succeed with the warning. A backup records the
+//!   last readable block as its head. `restore` still refuses a rollback. With `--execution-rpc`,
+//!   it refuses, because it cannot compare the client with an unknown head.
+//! - `backups prune` also keeps the latest backup whose blocks were all checked.
+//! - `salvage` keeps these entries. If the log also has readable blocks, it warns, and it reports a
+//!   possible loss if it takes entries from lost pages.
+//! - `status` adds a note, and lists the Raft log as not checked.
+//! - `replay` and `gate` refuse, and the watcher reports `cannot_save`.
+//! - `recover plan` does not count the server toward the quorum. If the other servers are not a
+//!   quorum, the plan needs a head from `--execution-rpc URL` or `--unsafe-head`, and RECOVER-001
+//!   and RECOVER-005 must be allowed.
 
 use std::ops::RangeInclusive;
 

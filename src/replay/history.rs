@@ -1,5 +1,8 @@
 //! What the watcher has seen and tried since the chain last advanced. It is kept in a file, so that
 //! a restart neither overrules an operator nor begins a loop.
+//!
+//! If a block is not imported, the watcher gives up after five attempts without progress. It tries
+//! again only after the client has received a block from another source.
 
 use std::path::Path;
 

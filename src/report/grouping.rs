@@ -1,4 +1,7 @@
 //! Groups what holds for several servers, so that the text output states it once.
+//!
+//! If a detail differs, such as the latest block of each client, a list below the finding gives it.
+//! The JSON output has a separate finding for each server or client.
 
 use std::collections::BTreeMap;
 

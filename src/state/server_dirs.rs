@@ -5,6 +5,9 @@
 //!
 //! A cluster directory is often a volume that other programs use too. A subdirectory that cannot be
 //! inspected is therefore an error only if it is named after a member.
+//!
+//! A subdirectory is a server if it contains a Raft database or a Raft snapshot. If a command needs
+//! state and finds none, a subdirectory that cannot be inspected is an error whatever its name.
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};

@@ -1,6 +1,10 @@
 //! Whether committed blocks are kept: the state of the watchers, the blocks that were recently
 //! replaced, leftover bootstrap flags and long unsafe intervals. None of these changes the state of
 //! a cluster, which describes its availability.
+//!
+//! Replaced blocks count as not checked if Raft has deleted the entries that could show a
+//! replacement. That is the case if a compacted log has fewer than 1,024 blocks, and all are less
+//! than 15 minutes old, as after a long rotation of leadership or on a new server.
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -6,6 +6,9 @@
 //! enough for the members of the largest cluster, which are small values too.
 //!
 //! Each check also counts the punctuation of invalid text, and leaves syntax errors to the parser.
+//!
+//! The limit on the length of each input is a constant in the module that reads it. The limit of a
+//! compressed file applies after decompression.
 
 use serde::de::Error;
 

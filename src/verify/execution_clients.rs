@@ -1,4 +1,9 @@
 //! Compares a report's unsafe head with the latest blocks of the execution clients.
+//!
+//! A client that is neither at the unsafe head nor at its parent (PAY-010) is an error if no server
+//! that can be elected has a client at one of those two blocks, and otherwise a warning. If only
+//! one server was checked, a client that is ahead is a note, because it may have blocks that were
+//! committed while that server was down.
 
 use std::slice;
 

@@ -4,7 +4,7 @@
 //! 1. The former owner can write to every new database and directory, or the command has refused and
 //!    changed nothing. `--owner` overrides this.
 //! 2. If any other user has lost access, the command has warned, also in its JSON output.
-//! 3. No user has gained access, except as docs/reference/cli.md says.
+//! 3. No user has gained access, except as src/state/replacement/access.rs says.
 //! 4. A caller who can write to all of the state is not refused.
 //!
 //! As an exception to 2 and 3, a directory may pass to the owner of its databases without a warning.

@@ -10,6 +10,8 @@
 //!
 //! A file that is not on a local file system has no [second writer](Storage::second_writer), and is
 //! synced only once, by the caller.
+//!
+//! On a FUSE mount of an object storage bucket, each sync would upload the whole file again.
 
 use std::io;
 use std::thread::{self, JoinHandle};

@@ -2,6 +2,9 @@
 //!
 //! The default is the directory of the local op-conductor, or else the one that `generate` writes
 //! by default. Subcommands that replace state have no default.
+//!
+//! If the command falls back to the directory of `generate`, and a cluster has already used the
+//! state there, the exit status is not 0, because the files may be an outdated copy.
 
 use std::path::{Path, PathBuf};
 

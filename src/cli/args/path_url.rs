@@ -2,6 +2,10 @@
 //!
 //! To the operating system, `s3://bucket` and `host:/backups` are relative paths. A command that
 //! wrote there would report success, and the files would not be where the operator expects them.
+//!
+//! A local `file:` URL is accepted as a path. Any other URL is refused, except for the URLs of
+//! op-conductors, which `verify` takes instead of directories. A path with a colon before its first
+//! slash is taken for a remote path.
 
 use std::net::Ipv4Addr;
 use std::path::Path;

@@ -3,6 +3,10 @@
 //! The server must never sequence on anything but the committed head. Upstream knows only the last
 //! block, and so waits until op-node has caught up. A release may also give op-node the missing
 //! blocks, or transfer leadership to another server. (optimism #22094, #22143)
+//!
+//! A repeated commit of the older block, or of another block of the same height, must not change
+//! the unsafe head. Then a block is committed whose parent is not in the log, as after a disaster
+//! recovery, and the next leader must sequence on it.
 
 use tokio::time::sleep;
 

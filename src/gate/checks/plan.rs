@@ -1,4 +1,12 @@
 //! Chooses the checks of a job from the table, and divides them between the job's clusters.
+//!
+//! To save time, a second cluster starts on the same state, and runs the checks from `follower` to
+//! `quorum` beside the first one. In an upgrade, the second cluster also runs `restart`, `crash`
+//! and `vote`. Its servers are upgraded too, but it skips the `mixed-*` checks and the rollback.
+//! The report names the first failure in the usual order of the checks.
+//!
+//! There is no second cluster with `--keep` or `--stack real`, if a log file has 64 MiB or more, or
+//! if `--checks` leaves one of the clusters without checks of its own.
 
 use std::fmt;
 

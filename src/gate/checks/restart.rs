@@ -1,4 +1,17 @@
 //! The checks that stop every server: `restart`, `crash` and `restored`.
+//!
+//! In `restart`, a server that still runs 10 s after SIGTERM is killed, which does not fail the
+//! check. If no server of the tested release exits in the whole run, the result has the warning
+//! `shutdown`.
+//!
+//! The servers then start with `--paused` on a halted chain, and are resumed once all report that
+//! they are unhealthy. The op-node of the first leader refuses to sequence, so that leader must
+//! hand over to a server that starts sequencing and continues. If the release has round-robin
+//! transfers and every voter runs, they are enabled, and only the voter whose id sorts last can
+//! sequence.
+//!
+//! If the user's settings have `--raft.bootstrap`, a restart with that flag comes first, and the
+//! gate warns if op-conductor then pauses itself.
 
 use std::path::Path;
 use std::time::Duration;

@@ -1,4 +1,10 @@
 //! The `unhealthy` check, in which a sequencer fails while its op-conductor keeps running.
+//!
+//! The leader's op-node crashes, stalls, and loses its peers, one fault at a time. During the
+//! stall, it fails one call of `admin_stopSequencer`, and every op-node fails one call of
+//! `admin_startSequencer`. op-conductor must repeat both calls. A server that is elected while its
+//! op-node is down must transfer leadership. From v0.7.2 on, the same applies if its builder is
+//! down.
 
 use tokio::time::sleep;
 

@@ -7,6 +7,10 @@
 //! - During the check, the daemon was never unresponsive for more than 5 s.
 //! - No container of the cluster was killed because memory ran out.
 //! - The host can still store 32 MiB in a new container, and start it.
+//!
+//! Before op-conductor starts, the gate also checks that one test container can reach another by
+//! its name. That cannot detect a firewall if the cluster has only one server, and is not done for
+//! a `raft:` target.
 
 use std::time::Duration;
 

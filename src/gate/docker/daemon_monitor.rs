@@ -1,4 +1,8 @@
 //! Notices when the Docker daemon stalls or hangs.
+//!
+//! If the daemon does not respond for the duration of `--timeout`, the target is incomplete. While
+//! it responds, the upload of a server's state may take hours, so that a large state also works
+//! with a slow disk or a remote daemon.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

@@ -1,4 +1,7 @@
 //! The names that the user has accepted, and the advice that adds more.
+//!
+//! `--accept` on the command line replaces the list in the configuration file, so the flag in the
+//! advice also includes the names that are already accepted.
 
 use super::name::ChangeName;
 

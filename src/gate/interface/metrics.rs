@@ -1,4 +1,9 @@
 //! The names and label keys of a release's metrics, and their changes between two releases.
+//!
+//! op-conductor exports a metric with labels only after the event that the metric records, such as
+//! a leadership transfer. The absence of such a metric therefore fails the run only if the gate has
+//! caused that event. Otherwise, the metric is listed as not compared. Metrics are not compared at
+//! all if the user disables them, or if `--conductor-flag` binds them to a single address.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,6 @@
 //! The user's settings that one release receives, and the values that the gate adds or overrides.
+//!
+//! Unless the user's settings say otherwise, the gate enables the metrics.
 
 use std::collections::BTreeMap;
 

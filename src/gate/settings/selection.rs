@@ -1,4 +1,12 @@
 //! Gives each release of a job its settings, and finds the settings that a release would not honor.
+//!
+//! A flag that the release's `--help` omits is tried, and is reported as hidden if the release
+//! accepts it. A flag that the release rejects fails the check `boot`, and no `--accept` excuses
+//! it.
+//!
+//! An `OP_CONDUCTOR_` variable that the release does not read fails the run, unless `unread:NAME`
+//! is accepted. The variables of op-conductor-init, of Kubernetes services, and of flags that
+//! upstream has removed are exempt.
 
 use std::collections::BTreeSet;
 use std::fmt;

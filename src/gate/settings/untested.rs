@@ -1,6 +1,23 @@
 //! Finds the parts of a deployment that the gate can neither test nor replace on purpose.
 //!
 //! The run is refused until the user has supplied or accepted each of them.
+//!
+//! | Item | Name for `--accept` |
+//! |---|---|
+//! | A value that is not in the file, such as `$VARIABLE` | `untested:raft.trailing-logs` |
+//! | A variable in place of arguments | `untested:EXTRA_ARGS` |
+//! | All other commands of a script | `untested:script` |
+//! | An entry point other than op-conductor or `sh -c` | `untested:entrypoint` |
+//! | A missing object in `envFrom` | `untested:configmap/NAME` |
+//! | Compose's `env_file`, `extends` or `include` | `untested:env_file` |
+//! | Another container that may run op-conductor | `untested:container/NAME` |
+//! | A user that is a variable, or differs between the servers | `untested:user` |
+//! | A setting in which the servers differ | `setting:raft.trailing-logs` |
+//!
+//! A value is also missing if it is a command substitution or a key of a missing Secret, or if it
+//! is assigned under a condition. A value may be missing if the gate ignores its setting anyway.
+//! Another container may run op-conductor if its image is a variable, or if it has a server id of
+//! its own. The servers may differ in their ids, addresses, ports and `--raft.bootstrap`.
 
 use std::collections::BTreeSet;
 use std::fmt;

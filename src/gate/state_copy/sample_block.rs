@@ -1,6 +1,11 @@
 //! The blocks on which a job runs if the user's state provides none.
 //!
 //! They were encoded by op-service/eth; see tests/vectors/payload/README.md.
+//!
+//! The sample cluster, and a state without an unsafe head, get V4 blocks. They get V3 blocks only
+//! if the target, or one side of an upgrade, is a known release from before Isthmus, or an image
+//! whose `--version` names such a release. An image that reports only the placeholder version
+//! v0.0.1 therefore gets V4 blocks.
 
 use crate::gate::cluster::conductor_image::ConductorImage;
 use crate::gate::{Job, Target};

@@ -1,4 +1,8 @@
 //! Pauses and resumes the op-conductors during a handover, and asks them about their sequencers.
+//!
+//! Only the listed op-conductors are resumed. The output names each other voter, because a paused
+//! voter can win an election and then halts the chain. If the URLs do not identify the followers,
+//! it names every voter that may be missing.
 
 use std::thread::sleep;
 use std::time::Instant;

@@ -9,6 +9,16 @@
 //! A handover that needs a rollback has failed, even if the rollback succeeds. The methods
 //! therefore return the error that describes the resulting state. Their `cause` is the original
 //! failure.
+//!
+//! If the new sequencer is already stopped when the rollback turns out to be impossible, that
+//! sequencer is restarted. If the new op-node has crashed, its last block is unknown, and the chain
+//! stays halted unless a witness has the same unsafe head as the old op-node.
+//!
+//! A new op-node that stops responding after its start is fenced, if a witness permits the
+//! rollback. Leadership is transferred away from its op-conductor, and the old sequencer is
+//! restarted once no more blocks arrive. A node that is not recognized as op-node is not fenced and
+//! gets no trial start, because kona-node before v1.10.0 publishes blocks that op-conductor has
+//! refused.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};

@@ -1,4 +1,17 @@
 //! Runs the gossip check once for each leader, and acts on its result.
+//!
+//! The check follows every transfer. `transfer` and `drain` also run it if leadership does not have
+//! to move, so that repeating a failed command does not hide the fault.
+//!
+//! - It passes if one follower has received every block in time, for 6 seconds and at least three
+//!   blocks.
+//! - It fails if blocks have been more than 3 seconds late three times, at every follower that can
+//!   be observed.
+//! - It is undecided if rejected or slow queries have prevented a result for 30 seconds plus eight
+//!   block times. Leadership then stays where it is.
+//!
+//! Gossip is listed as not checked after a halt, while the chain catches up, and if no follower's
+//! blocks are visible. The drain of a follower skips the check if that server is down.
 
 use std::time::Instant;
 

@@ -1,4 +1,9 @@
 //! Decides which op-conductors get a pause or a resume.
+//!
+//! A resume is refused, even with `--yes`, if another sequencer or its blocks, an override, another
+//! branch, or blocks that need a replay are seen. It is also refused if a paused leader lacks the
+//! latest blocks. If no blocks of the leader are seen, the operator must confirm that no other
+//! sequencer is active.
 
 use super::Selection;
 use crate::member::situation::{check_single_cluster, check_tls};

@@ -4,6 +4,11 @@
 //! every input, including copies and corrupt state. [`super::client_checks`] does the same for the
 //! clients. It also tests the source server against those blocks, whether or not the inputs were
 //! classified as a quorum.
+//!
+//! A discarded block is an error even if the planned head has the same number. It is only a warning
+//! if the plan keeps the highest block of the most recent log, but discards that log's last block,
+//! which is on another branch. op-conductor also ignored that block, because its number was not
+//! higher.
 
 use crate::clients::ObservedClient;
 use crate::payload::{BlockRef, Fate, Relation};

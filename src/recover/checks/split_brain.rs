@@ -1,4 +1,11 @@
 //! Checks whether lost servers could return and reach the recovered cluster.
+//!
+//! A member counts as lost if the inputs have no state of it, only a backup, or only outdated
+//! state. The same applies to empty or freshly generated state if the cluster may have been used.
+//! State that is corrupt or ends in entries of an unknown format could be an old copy. Its member
+//! counts as lost too, unless the log of any server has the latest blocks and shows that this
+//! cluster produced them. If the source server is corrupt, every planned member that it does not
+//! list may also be a lost member.
 
 use crate::raft::{Configuration, Server};
 use crate::recover::classification::Classification;

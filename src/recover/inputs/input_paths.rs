@@ -1,5 +1,9 @@
 //! Turns the paths that a user passes into inputs. A path can name server directories, backups, or
 //! a `recover collect` file.
+//!
+//! Archives that are listed as inputs are unpacked one at a time. Of a directory of backups, the
+//! latest archives of all servers are unpacked together. Unknown text files are ignored. Any other
+//! unknown file is an error, because it may hold state.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};

@@ -3,6 +3,9 @@
 //! Such a server may have lost entries that it acknowledged, so it cannot count toward the quorum.
 //! The evidence becomes part of each server's facts, which `recover collect` stores and the
 //! classification reads. This comparison therefore comes first, and shares only `lineage` with it.
+//!
+//! The check applies if another server has been used, or has lost the log that would show whether
+//! it was used.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -2,6 +2,8 @@
 //!
 //! op-node accepts a request without saying whether the block is imported, and a full queue drops
 //! its lowest blocks. So only the client shows success, and few blocks are in flight.
+//!
+//! The replay stops at the first block that the client has not imported after `--timeout`.
 
 #[cfg(test)]
 mod tests;

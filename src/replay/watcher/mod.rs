@@ -9,6 +9,10 @@
 //! A host name is looked up again if its last lookup is more than two seconds old. A post that is
 //! refused as `block_too_large` or `admin_api_missing` does not count as an attempt, and is
 //! repeated every 30 seconds.
+//!
+//! The latest blocks are saved at startup, during a stall, and when the client has lost blocks. If
+//! the leader is producing blocks and this server was at most 30 seconds behind, the watcher pauses
+//! for 5 seconds after a replay, so that `member` can distinguish replayed blocks from gossip.
 
 mod event;
 mod gossip;

@@ -1,4 +1,8 @@
 //! Checks that the watcher could do the work of a stall, without doing any of it.
+//!
+//! A check reads only the last 128 blocks of the log, and normally sends only requests that the
+//! programs answer from memory. If a follower's op-node cannot be queried directly, the watcher
+//! tests whether that follower hides errors, normally every 10 minutes.
 
 use std::io;
 use std::path::Path;

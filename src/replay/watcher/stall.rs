@@ -1,4 +1,7 @@
 //! Follows the head of the execution client, and recognizes a stall.
+//!
+//! A stall begins when the client has reported no new head for three block times or four seconds,
+//! whichever is longer.
 
 use std::time::Duration;
 

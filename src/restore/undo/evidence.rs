@@ -1,4 +1,17 @@
 //! Finds out whether the servers and the kept state have changed since a replacement.
+//!
+//! The result decides which safety checks an undo runs:
+//!
+//! - If all affected servers are unchanged, the checks that prevent a rollback are skipped, even if
+//!   other servers of the cluster have advanced.
+//! - If a server's state is missing or unreadable, or a later command has replaced it, all the
+//!   checks of a restore run, including the comparison with other servers.
+//! - If a server has been started, or its files were modified, the undo is refused with GUARD-004,
+//!   because the server may have acknowledged log entries. The exception is the undo of a mistaken
+//!   rollback: the old state has a higher unsafe head than the current state, and the undo restores
+//!   every member and discards only elections.
+//! - If a file of the old state was deleted or modified, or the record is invalid, the undo is
+//!   refused with GUARD-007.
 
 use super::{KeptState, Provenance, legacy};
 use crate::durable::{Root, list_replaced_dirs};

@@ -10,6 +10,20 @@
 //! owner depends on it. The command is then refused. Finally, the result is compared with the old
 //! access. If other users lose any, a warning is logged, because op-conductor may be one of them.
 //!
+//! These are the cases in which a user gains access:
+//!
+//! - The former owner is the user who owns the databases or, if there are none, the server's
+//!   directory. A caller other than root or the former owner becomes the owner, and the former owner
+//!   gets an entry in the ACL. If the old files had no ACL and both users are in their group, that
+//!   group also gets write access.
+//! - A server without databases gets the permissions of the first other server, by name, that has
+//!   databases. That does not apply in a sticky directory, such as `/tmp`, or if the server's
+//!   directory belongs neither to root nor to the owner of that other server's directory.
+//! - If no server has databases, the owner of the directory gets access, and so does the group of a
+//!   shared volume. `restore` then uses the modes in the backup.
+//! - If a server's directory and its databases have different owners, the new directory gets the
+//!   owner of the databases, without a warning.
+//!
 //! The rule has these limits:
 //!
 //! - Only replaced files pass on their ACLs. A backup, a copy in another directory and the undo

@@ -2,6 +2,12 @@
 //!
 //! A server's time is the `Date` header of its op-node's response, which a gateway may have set. A
 //! difference is therefore never a problem by itself, and only explains other problems.
+//!
+//! A difference of more than 10 seconds is a note. Gossip rejects blocks that are more than 5
+//! seconds in the future, so the next step names a clock that differs by more than that as a
+//! possible cause. It does so if the chain is halted, or if that server lags or is unhealthy. If
+//! that server is the leader, the step also names its clock when another server lags or is
+//! unhealthy. If only two clocks are visible, either can be wrong, so both are named.
 
 use std::fmt;
 

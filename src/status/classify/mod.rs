@@ -3,6 +3,9 @@
 //! Health must be proven. A cluster is healthy only if the chain is seen to advance, there is one
 //! leader, every voter is up, and no other condition is seen to fail. A voter with
 //! `managed = false` is not checked. It counts in the size of the quorum, but never as up or ready.
+//!
+//! A direct observation outranks op-conductor's health flag, which can be a whole health check
+//! interval old.
 
 pub(crate) mod clocks;
 mod cluster_problems;

@@ -1,5 +1,7 @@
 //! Finds the settings that are usually a mistake, but can be intended. They affect neither the state
 //! nor the choice of the next step.
+//!
+//! One such setting is a `--node.rpc` or `--execution.rpc` that only names another member's host.
 
 use std::fmt;
 

@@ -17,6 +17,9 @@
 //!   fails if `head_l1` is five minutes old, or more than four blocks and 48 seconds behind the
 //!   `head_l1` of another member. It is not checked if op-node is not visible, or `head_l1` is
 //!   zero.
+//!
+//! An op-node that has not reached its `--l2.follow.source` since its start can take over, and only
+//! gets a note. Among the visible standbys, a transfer prefers the one with the highest `head_l1`.
 
 use std::cmp::Reverse;
 

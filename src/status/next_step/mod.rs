@@ -6,6 +6,16 @@
 //!
 //! A step that changes something is chosen only if its precondition was observed in this run. No
 //! step depends on an earlier one, because the operator runs `status` again after each.
+//!
+//! A `member` command is preferred to curl whenever it would succeed.
+//!
+//! A timeout can be the fault of the operator's own link. If a remote server reports itself as
+//! healthy and the chain is not halted, the step for a timeout is therefore to run `status` on that
+//! server's host.
+//!
+//! op-conductor exits at its start if op-node lacks `--conductor.enabled` or `--rpc.enable-admin`.
+//! If that op-node may be sequencing, no restart is advised, because a migration and a recovery run
+//! a sequencer without op-conductor on purpose.
 
 mod action;
 mod failed_servers;

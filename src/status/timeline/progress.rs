@@ -1,4 +1,8 @@
 //! Tells from a series of samples whether the chain advances.
+//!
+//! On a standby site, the active sequencer is outside the cluster and cannot be queried. It counts
+//! as active only if a block is seen that was built during the check. Just after its start, op-node
+//! can produce blocks while it still reports its old head, so the chain can look halted.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -2,6 +2,11 @@
 //!
 //! Raft's files do not record which server they belong to, and the followers of an idle cluster can
 //! have identical files. The checks therefore rely on indirect evidence.
+//!
+//! State that was generated for another id is an error, and so is a database file that two servers
+//! outside a backup share. Two servers that only look like copies, for example because each has a
+//! snapshot from the same millisecond, are a warning. They are a note if a leader may have sent
+//! that snapshot to both at the same time.
 
 use std::os::unix::fs::MetadataExt;
 

@@ -1,4 +1,9 @@
 //! Checks whether all members, or at least a quorum of the voters, were among the checked servers.
+//!
+//! Less than a quorum (CLUSTER-013) is a note if only one server's directory was checked, or if no
+//! checked server has ever run. It is a warning if the cluster may still be running on the
+//! unchecked voters. It is an error if no voter has usable state, if an original voter's directory
+//! is empty, or if too few other voters remain to form a quorum.
 
 use std::collections::HashSet;
 

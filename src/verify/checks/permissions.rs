@@ -1,5 +1,9 @@
 //! Checks that op-conductor can open a server's files, by their modes and owners. Access control
 //! lists are not read.
+//!
+//! A missing permission is an error for the user of `--user`. Without that flag, the directory's
+//! owner is checked, and the finding is a warning. If op-conductor runs in a container, the parent
+//! directories are checked inside the container.
 
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;

@@ -7,6 +7,10 @@
 //! No command deletes those directories, so most of them are old. A server that has lost its log since
 //! is behind all of them, also those of an abandoned chain. Its replaced states are therefore compared
 //! with the position of the cluster instead.
+//!
+//! That position is the latest block that any checked server has or, if none has a block, the last
+//! block of the most recently replaced state. Generated state that an undo has replaced before any
+//! server ran on it causes no warning.
 
 use crate::payload::Head;
 use crate::raft::{Index, Term};

@@ -1,4 +1,8 @@
 //! Repeats the check of running clusters, for `status --wait` and `status --watch`.
+//!
+//! `--watch` starts a new check 2 seconds after the previous one. It prints a report when the
+//! state, the leader, a server or a problem changes, and a line that starts with `Unconfirmed` as
+//! soon as it suspects a problem.
 
 use std::sync::{Mutex, PoisonError};
 use std::thread::sleep;

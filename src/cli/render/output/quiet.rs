@@ -1,4 +1,10 @@
 //! The state of `--quiet`, which withholds the report and prints it only if the command fails.
+//!
+//! Warnings that a scheduled job must not miss are always printed. They concern an invalid or
+//! skipped backup, a backup of unused or old state, a destination whose name looks like a mistake,
+//! and existing state that differs from `--owner` or from the inputs of `generate --if-absent`.
+//! `generate` also warns if a client was not checked or does not fit the unsafe head, if stored
+//! blocks are not kept, and, except with `--if-absent`, if the state has no unsafe head.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -3,6 +3,22 @@
 //! Two servers bootstrap themselves, and the others wait to be added to a cluster, so no election can
 //! disturb them. The check mostly waits for health checks, and therefore runs beside the other
 //! checks, in a network of its own.
+//!
+//! - Every health check of the release must accept a value that is just within its limit, and must
+//!   reject one beyond it.
+//! - `standalone-follower` starts without `--raft.bootstrap`, and must wait to be added to a
+//!   cluster. It must exit if op-node lacks `--conductor.enabled`.
+//! - `standalone-stop` must shut down Raft after `conductor_stop`.
+//! - `standalone-leader` starts with `--raft.bootstrap`, and must pause itself, but not again after
+//!   a restart on its own state. It must relay flashblocks to a subscriber, and to a second one
+//!   after the first has disconnected. It must keep control of its sequencer after calls to op-node
+//!   or the execution client have failed. If it becomes unhealthy and cannot transfer leadership,
+//!   its sequencer must stay stopped.
+//! - `standalone-handover` becomes unhealthy while it is the only voter, so its leadership transfer
+//!   fails. Once `standalone-stop` is added as a voter, it must try again and hand over.
+//!
+//! If the release lacks a flag that this check sets, or hides it from `--help`, the report names
+//! that flag as not tested.
 
 mod handover;
 mod health;

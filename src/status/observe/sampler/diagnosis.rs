@@ -1,4 +1,7 @@
 //! The queries that explain a failed check. They are sent once, after its last sample.
+//!
+//! If an op-node's URL fails, a call is forwarded through that server's op-conductor, because the
+//! op-node may only be listening on loopback.
 
 use super::clients::{BlockLookup, sync_without_block};
 use super::{Sampler, add_proxied_backends};

@@ -1,4 +1,6 @@
 //! Finds the members that advertise a loopback address to other hosts, or listen on one.
+//!
+//! The leader reports its own address, so it can be checked from any host.
 
 use super::Sampler;
 use crate::cluster::{LoopbackAddress, LoopbackListener};
