@@ -11,8 +11,7 @@
 //! current state is known to belong to another cluster.
 //!
 //! If one server is restored, a block on another branch of another server in the same directory is
-//! reported even if it was only proposed. `generate` accepts the loss of stored blocks that
-//! provably belong to another chain.
+//! reported even if it was only proposed.
 
 mod current_server;
 
