@@ -24,7 +24,7 @@ DEFERRED_ORACLE_TESTS=(
     cluster_status::profiles::follower_is_not_ready_
     cluster_status::simulated_cluster_
     cluster_status::unusual_environments_
-    failover_rehearsal::all_slips::
+    failover_rehearsal::all_mistakes::
     gate_verdicts::verdict_
     handover::
     unsafe_head_mismatch::

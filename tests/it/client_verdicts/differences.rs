@@ -1,6 +1,6 @@
 //! The cases in which a command is meant to give another verdict than the usual one.
 
-use super::Asker::{
+use super::Check::{
     self, FirstStart, GenerateFromClients, GenerateFromFile, RecoverApply, RecoverPlan,
     RecoverPlanFromFile, Restore, Verify,
 };
@@ -8,7 +8,7 @@ use super::Verdict;
 
 pub(super) struct Difference {
     pub(super) situations: &'static [&'static str],
-    pub(super) askers: &'static [Asker],
+    pub(super) checks: &'static [Check],
     pub(super) verdict: Verdict,
     pub(super) reason: &'static str,
 }
@@ -16,13 +16,13 @@ pub(super) struct Difference {
 pub(super) const DIFFERENCES: &[Difference] = &[
     Difference {
         situations: &["one is ahead"],
-        askers: &[GenerateFromClients, RecoverPlan],
+        checks: &[GenerateFromClients, RecoverPlan],
         verdict: Verdict::Passes,
         reason: "these commands take the highest block of the clients as the head",
     },
     Difference {
         situations: &["all are behind"],
-        askers: &[GenerateFromClients],
+        checks: &[GenerateFromClients],
         verdict: Verdict::Passes,
         reason: "the clients' block is the head, and nothing shows a later one",
     },
@@ -32,37 +32,37 @@ pub(super) const DIFFERENCES: &[Difference] = &[
             "one is on another branch",
             "one is on a short branch below the head",
         ],
-        askers: &[Verify],
+        checks: &[Verify],
         verdict: Verdict::Warns,
         reason: "`verify` replaces nothing, and the other servers can still sequence",
     },
     Difference {
         situations: &["one is behind"],
-        askers: &[GenerateFromClients, GenerateFromFile, FirstStart],
+        checks: &[GenerateFromClients, GenerateFromFile, FirstStart],
         verdict: Verdict::Passes,
         reason: "only the initial leader must be able to sequence. The table shows the others",
     },
     Difference {
         situations: &["all are behind"],
-        askers: &[GenerateFromFile, FirstStart, RecoverApply],
+        checks: &[GenerateFromFile, FirstStart, RecoverApply],
         verdict: Verdict::Warns,
         reason: "the head was fixed earlier and discards nothing, so the clients can catch up later",
     },
     Difference {
         situations: &["all are down", "the bare URL is down"],
-        askers: &[GenerateFromFile, FirstStart],
+        checks: &[GenerateFromFile, FirstStart],
         verdict: Verdict::Warns,
         reason: "the head does not come from a client, and a silent client never blocks a start",
     },
     Difference {
         situations: &["all are down"],
-        askers: &[RecoverPlan, RecoverPlanFromFile],
+        checks: &[RecoverPlan, RecoverPlanFromFile],
         verdict: Verdict::Refuses,
         reason: "all clients can be lost in a disaster, so RECOVER-020 can be overridden",
     },
     Difference {
         situations: &["all are down"],
-        askers: &[RecoverApply],
+        checks: &[RecoverApply],
         verdict: Verdict::Warns,
         reason: "the plan has already needed an answer, or the override of RECOVER-020",
     },
@@ -71,7 +71,7 @@ pub(super) const DIFFERENCES: &[Difference] = &[
             "one dies after its first answer",
             "the head of one is replaced meanwhile",
         ],
-        askers: &[Verify, Restore, RecoverApply],
+        checks: &[Verify, Restore, RecoverApply],
         verdict: Verdict::Passes,
         reason: "these commands choose no head, so they do not wait to see that the chain is halted",
     },

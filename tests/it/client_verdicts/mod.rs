@@ -28,7 +28,7 @@ const GENERATE: &str = "generate --nodes a=a:1,b=b:1,c=c:1 --initial-leader a --
 
 /// A way to compare a head with the clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Asker {
+enum Check {
     GenerateFromClients,
     GenerateFromFile,
     FirstStart,
@@ -50,31 +50,31 @@ enum Verdict {
     Fails,
 }
 
-impl Asker {
-    const ALL: [Asker; 8] = [
-        Asker::GenerateFromClients,
-        Asker::GenerateFromFile,
-        Asker::FirstStart,
-        Asker::Verify,
-        Asker::Restore,
-        Asker::RecoverPlan,
-        Asker::RecoverPlanFromFile,
-        Asker::RecoverApply,
+impl Check {
+    const ALL: [Check; 8] = [
+        Check::GenerateFromClients,
+        Check::GenerateFromFile,
+        Check::FirstStart,
+        Check::Verify,
+        Check::Restore,
+        Check::RecoverPlan,
+        Check::RecoverPlanFromFile,
+        Check::RecoverApply,
     ];
 
     /// Returns the command line without the clients. No command changes the state.
     fn command_line(self) -> String {
         match self {
-            Asker::GenerateFromClients => GENERATE.to_owned(),
-            Asker::GenerateFromFile => format!("{GENERATE} --unsafe-head head"),
-            Asker::FirstStart => {
+            Check::GenerateFromClients => GENERATE.to_owned(),
+            Check::GenerateFromFile => format!("{GENERATE} --unsafe-head head"),
+            Check::FirstStart => {
                 format!("{GENERATE} --unsafe-head head --if-absent --first-start --only a")
             }
-            Asker::Verify => "verify state".to_owned(),
-            Asker::Restore => "restore backups state --dry-run".to_owned(),
-            Asker::RecoverPlan => "recover plan state".to_owned(),
-            Asker::RecoverPlanFromFile => "recover plan state --unsafe-head head".to_owned(),
-            Asker::RecoverApply => "recover apply plan.json state --dry-run".to_owned(),
+            Check::Verify => "verify state".to_owned(),
+            Check::Restore => "restore backups state --dry-run".to_owned(),
+            Check::RecoverPlan => "recover plan state".to_owned(),
+            Check::RecoverPlanFromFile => "recover plan state --unsafe-head head".to_owned(),
+            Check::RecoverApply => "recover apply plan.json state --dry-run".to_owned(),
         }
     }
 }
@@ -102,9 +102,9 @@ fn workspace() -> TempDir {
     dir
 }
 
-fn expected_verdict(situation: &Situation, asker: Asker) -> Verdict {
+fn expected_verdict(situation: &Situation, check: Check) -> Verdict {
     let difference = DIFFERENCES.iter().find(|difference| {
-        difference.situations.contains(&situation.name) && difference.askers.contains(&asker)
+        difference.situations.contains(&situation.name) && difference.checks.contains(&check)
     });
     difference.map_or(situation.verdict, |difference| difference.verdict)
 }
@@ -114,18 +114,18 @@ fn commands_agree_on_the_same_clients() {
     let disagreements = Mutex::new(Vec::new());
     for_each_concurrently(SITUATIONS, 8, |situation| {
         let dir = workspace();
-        for asker in Asker::ALL {
+        for check in Check::ALL {
             // Some clients change with their requests, so each command gets new ones.
             let clients = (situation.start_clients)();
-            let line = format!("{} --execution-rpc {clients}", asker.command_line());
+            let line = format!("{} --execution-rpc {clients}", check.command_line());
             let output = run_line(dir.path(), &line);
 
-            let expected = expected_verdict(situation, asker);
+            let expected = expected_verdict(situation, check);
             let names_cause =
                 expected == Verdict::Passes || output.single_line().contains(situation.evidence);
             if Verdict::from_output(&output) != expected || !names_cause {
                 let name = situation.name;
-                let problem = format!("{name}: expected that {asker:?} {expected:?}: {output}");
+                let problem = format!("{name}: expected that {check:?} {expected:?}: {output}");
                 disagreements.lock().unwrap().push(problem);
             }
         }
@@ -162,8 +162,8 @@ fn run_behind_proxy(dir: &Path, line: &str, settings: &[(&str, &str)]) -> RunOut
 fn url_of_the_flag_uses_the_proxy() {
     let dir = workspace();
     let url = with_remote_host(&start_client(main_branch(HEAD)));
-    for asker in Asker::ALL {
-        let line = format!("{} --execution-rpc a={url}", asker.command_line());
+    for check in Check::ALL {
+        let line = format!("{} --execution-rpc a={url}", check.command_line());
         let output = run_behind_proxy(dir.path(), &line, &[]);
         assert!(output.single_line().contains("no_proxy"), "{output}");
     }

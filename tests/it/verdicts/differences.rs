@@ -1,6 +1,6 @@
 //! The cases in which an answer is meant to differ from that of `verify` on the stopped servers.
 
-use super::askers::Answer;
+use super::answers::Answer;
 use super::states::State;
 
 pub(super) struct Difference {

@@ -1,10 +1,10 @@
 //! Every way to ask whether state is valid gives the same answer.
 //!
-//! `states` has the damaged and sound inputs, `askers` puts the question to each command and to the
+//! `states` has the damaged and sound inputs, `answers` puts the question to each command and to the
 //! library, and `differences` lists where the answers are meant to differ. `running_cluster` has
 //! the states that arise if a cluster keeps working during its backup.
 
-mod askers;
+mod answers;
 mod differences;
 mod library;
 mod running_cluster;
@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::sync::Mutex;
 
-use self::askers::{Answer, ask_about_backup, ask_about_state};
+use self::answers::{Answer, ask_about_backup, ask_about_state};
 use self::differences::DIFFERENCES;
 use self::states::{BACKUP_DAMAGE, State, all_states, pack};
 use crate::backup::back_up;

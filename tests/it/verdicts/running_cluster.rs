@@ -12,7 +12,7 @@ use op_conductor_init::state::StateDir;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use op_conductor_init::testing::lock;
 
-use super::askers::assert_restores_to_valid_state;
+use super::answers::assert_restores_to_valid_state;
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{ABC, Cluster, Entry, block_chain, identical_servers, noops};
 use crate::fixtures::command_line::run_line;

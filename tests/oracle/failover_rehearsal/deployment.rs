@@ -44,12 +44,12 @@ impl Drop for Deployment {
 }
 
 impl Deployment {
-    /// Deploys a cluster whose settings `apply_slip` has changed, and waits until sequencer-1
+    /// Deploys a cluster whose settings `apply_mistake` has changed, and waits until sequencer-1
     /// produces blocks.
-    pub(super) fn start(apply_slip: fn(&mut [Settings; 3])) -> Deployment {
+    pub(super) fn start(apply_mistake: fn(&mut [Settings; 3])) -> Deployment {
         let devnet = Devnet::start_with(PROFILE);
         let mut settings = SERVERS.map(|server| Settings::new(&devnet, server));
-        apply_slip(&mut settings);
+        apply_mistake(&mut settings);
         let monitors = SERVERS.map(|server| {
             BlockMonitor::start_with_interval(&devnet.host(server), BLOCK_POLL_INTERVAL)
         });

@@ -1,10 +1,10 @@
-//! Follows docs/guides/failover-rehearsal.md on clusters that were deployed with an ordinary slip.
+//! Follows docs/guides/failover-rehearsal.md on clusters that were deployed with an ordinary mistake.
 //!
 //! Every row runs the real op-conductor, op-node and op-geth, with watchers, on three hosts. Either
-//! a step fails, and its output or the guide's table names the slip, or the chain survives the loss
+//! a step fails, and its output or the guide's table names the mistake, or the chain survives the loss
 //! of each host. No step may lose a block, or leave a halt that the guide's way back does not end.
 //!
-//! The rows of this file run in the merge check. To try another slip, add a row to `all_slips.rs`.
+//! The rows of this file run in the merge check. To try another mistake, add a row to `all_mistakes.rs`.
 //! With `--nocapture`, each row prints a line that starts with `result:`.
 
 /// Defines a test that runs `$body` in namespaces of its own.
@@ -19,7 +19,7 @@ macro_rules! row {
     };
 }
 
-mod all_slips;
+mod all_mistakes;
 mod deployment;
 mod operator;
 mod services;
@@ -31,25 +31,25 @@ use self::settings::Settings;
 use crate::devnet::SERVERS;
 
 row!(exchanged_addresses_fail_step_1, {
-    let failed_step = check_slip("--nodes", |[_, second, third]| {
+    let failed_step = check_mistake("--nodes", |[_, second, third]| {
         std::mem::swap(&mut second.generated_address, &mut third.generated_address);
     });
     assert_eq!(failed_step, Some(1));
 });
 
 row!(missing_signing_key_fails_step_2, {
-    let failed_step = check_slip("--p2p.sequencer.key", |[_, second, _]| {
+    let failed_step = check_mistake("--p2p.sequencer.key", |[_, second, _]| {
         second.node.remove("--p2p.sequencer.key");
     });
     assert_eq!(failed_step, Some(2));
 });
 
-/// Asserts this module's rule for one slip, and returns the number of the step that has failed.
+/// Asserts this module's rule for one mistake, and returns the number of the step that has failed.
 ///
-/// `apply_slip` gets the settings of sequencer-1, which leads, and of the two followers. `cause` is
-/// the text that names the slip, usually a flag.
-fn check_slip(cause: &str, apply_slip: fn(&mut [Settings; 3])) -> Option<u8> {
-    let mut deployment = Deployment::start(apply_slip);
+/// `apply_mistake` gets the settings of sequencer-1, which leads, and of the two followers. `cause` is
+/// the text that names the mistake, usually a flag.
+fn check_mistake(cause: &str, apply_mistake: fn(&mut [Settings; 3])) -> Option<u8> {
+    let mut deployment = Deployment::start(apply_mistake);
     if let Err(failure) = operator::rehearse(&mut deployment) {
         assert_cause_is_named(&failure, cause);
         deployment.assert_chain_continues();

@@ -60,7 +60,7 @@ pub(super) fn install_unit(devnet: &Devnet, host: &str, settings: &Settings) {
     write_executable(devnet.home_dir(host).join("systemctl"), script);
 }
 
-/// Starts a program unless it is running, and waits until it responds. With some slips, the program
+/// Starts a program unless it is running, and waits until it responds. With some mistakes, the program
 /// exits instead.
 pub(super) fn start(devnet: &mut Devnet, host: &str, settings: &Settings, program: &str) {
     if devnet.is_running(host, program) {

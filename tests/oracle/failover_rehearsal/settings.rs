@@ -1,4 +1,4 @@
-//! The correct settings of a server, which a slip changes before the first start.
+//! The correct settings of a server, which a mistake changes before the first start.
 
 use crate::devnet::hosts::host_name;
 use crate::devnet::{Devnet, set_flag, split_flags};
@@ -20,7 +20,7 @@ impl Flags {
         set_flag(&mut self.0, name, value);
     }
 
-    /// Removes a flag. Panics if the flag is missing, because the slip would then test nothing.
+    /// Removes a flag. Panics if the flag is missing, because the mistake would then test nothing.
     pub(super) fn remove(&mut self, name: &str) {
         let index = self
             .0

@@ -1,7 +1,7 @@
 //! The rows that run only before a release.
 
 use super::deployment::Deployment;
-use super::{assert_survives_each_loss, check_slip, operator};
+use super::{assert_survives_each_loss, check_mistake, operator};
 
 row!(correct_cluster_passes, {
     let mut deployment = Deployment::start(|_| {});
@@ -10,7 +10,7 @@ row!(correct_cluster_passes, {
 });
 
 row!(conductor_rpc_of_the_leader, {
-    check_slip("--conductor.rpc", |[_, second, _]| {
+    check_mistake("--conductor.rpc", |[_, second, _]| {
         second
             .node
             .set("--conductor.rpc", "http://seq-1.example:8547");
@@ -18,7 +18,7 @@ row!(conductor_rpc_of_the_leader, {
 });
 
 row!(both_followers_with_the_leaders_conductor_rpc, {
-    check_slip("--conductor.rpc", |[_, followers @ ..]| {
+    check_mistake("--conductor.rpc", |[_, followers @ ..]| {
         for follower in followers {
             follower
                 .node
@@ -28,7 +28,7 @@ row!(both_followers_with_the_leaders_conductor_rpc, {
 });
 
 row!(conductor_rpc_with_a_wrong_port, {
-    check_slip("--conductor.rpc", |[_, second, _]| {
+    check_mistake("--conductor.rpc", |[_, second, _]| {
         second
             .node
             .set("--conductor.rpc", "http://seq-2.example:8548");
@@ -36,7 +36,7 @@ row!(conductor_rpc_with_a_wrong_port, {
 });
 
 row!(leader_is_the_only_static_peer, {
-    check_slip("--p2p.static", |[_, followers @ ..]| {
+    check_mistake("--p2p.static", |[_, followers @ ..]| {
         for follower in followers {
             let peers = follower.node.get("--p2p.static").to_owned();
             let (leader, _) = peers.split_once(',').unwrap();
@@ -46,7 +46,7 @@ row!(leader_is_the_only_static_peer, {
 });
 
 row!(execution_rpc_of_the_leader, {
-    check_slip("--execution.rpc", |[_, second, _]| {
+    check_mistake("--execution.rpc", |[_, second, _]| {
         second
             .conductor
             .set("--execution.rpc", "http://seq-1.example:8545");
@@ -54,20 +54,20 @@ row!(execution_rpc_of_the_leader, {
 });
 
 row!(id_and_state_of_the_other_follower, {
-    check_slip("--raft.server.id", |[_, second, _]| {
+    check_mistake("--raft.server.id", |[_, second, _]| {
         second.conductor.set("--raft.server.id", "sequencer-3");
         second.setup_script = "rm -r raft-state/*; cp -r ../raft-state/sequencer-3 raft-state";
     });
 });
 
 row!(id_of_the_leader, {
-    check_slip("--raft.server.id", |[_, second, _]| {
+    check_mistake("--raft.server.id", |[_, second, _]| {
         second.conductor.set("--raft.server.id", "sequencer-1");
     });
 });
 
 row!(both_followers_with_the_leaders_id, {
-    check_slip("--raft.server.id", |[_, followers @ ..]| {
+    check_mistake("--raft.server.id", |[_, followers @ ..]| {
         for follower in followers {
             follower.conductor.set("--raft.server.id", "sequencer-1");
         }
@@ -75,7 +75,7 @@ row!(both_followers_with_the_leaders_id, {
 });
 
 row!(node_rpc_of_the_leader, {
-    check_slip("--node.rpc", |[_, second, _]| {
+    check_mistake("--node.rpc", |[_, second, _]| {
         second
             .conductor
             .set("--node.rpc", "http://seq-1.example:9545");
@@ -83,63 +83,63 @@ row!(node_rpc_of_the_leader, {
 });
 
 row!(firewall_between_the_followers, {
-    check_slip("firewall", |[_, second, third]| {
+    check_mistake("firewall", |[_, second, third]| {
         second.setup_script = "iptables -A INPUT -s seq-3.example -p tcp --dport 50050 -j DROP";
         third.setup_script = "iptables -A INPUT -s seq-2.example -p tcp --dport 50050 -j DROP";
     });
 });
 
 row!(followers_cannot_resolve_each_other, {
-    check_slip("name resolution", |[_, second, third]| {
+    check_mistake("name resolution", |[_, second, third]| {
         second.setup_script = "grep -v seq-3 hosts >edited; cat edited >hosts";
         third.setup_script = "grep -v seq-2 hosts >edited; cat edited >hosts";
     });
 });
 
 row!(wrong_port_of_the_leader_in_nodes, {
-    check_slip("--nodes", |[leader, _, _]| {
+    check_mistake("--nodes", |[leader, _, _]| {
         leader.generated_address = "seq-1.example:50051".to_owned();
     });
 });
 
 row!(conductor_not_enabled, {
-    check_slip("--conductor.enabled", |[_, second, _]| {
+    check_mistake("--conductor.enabled", |[_, second, _]| {
         second.node.remove("--conductor.enabled");
     });
 });
 
 row!(admin_api_not_enabled, {
-    check_slip("--rpc.enable-admin", |[_, second, _]| {
+    check_mistake("--rpc.enable-admin", |[_, second, _]| {
         second.node.remove("--rpc.enable-admin");
     });
 });
 
 row!(sequencer_not_enabled, {
-    check_slip("--sequencer.enabled", |[_, second, _]| {
+    check_mistake("--sequencer.enabled", |[_, second, _]| {
         second.node.remove("--sequencer.enabled");
     });
 });
 
 row!(wrong_consensus_port, {
-    check_slip("--consensus.port", |[_, second, _]| {
+    check_mistake("--consensus.port", |[_, second, _]| {
         second.conductor.set("--consensus.port", "50051");
     });
 });
 
 row!(consensus_addr_on_loopback, {
-    check_slip("--consensus.addr", |[_, second, _]| {
+    check_mistake("--consensus.addr", |[_, second, _]| {
         second.conductor.set("--consensus.addr", "127.0.0.1");
     });
 });
 
 row!(consensus_addr_of_the_leader, {
-    check_slip("--consensus.addr", |[_, second, _]| {
+    check_mistake("--consensus.addr", |[_, second, _]| {
         second.conductor.set("--consensus.addr", "seq-1.example");
     });
 });
 
 row!(advertised_address_of_the_leader, {
-    check_slip("--consensus.advertised", |[_, second, _]| {
+    check_mistake("--consensus.advertised", |[_, second, _]| {
         second
             .conductor
             .set("--consensus.advertised", "seq-1.example:50050");
@@ -147,13 +147,13 @@ row!(advertised_address_of_the_leader, {
 });
 
 row!(state_files_of_the_leader, {
-    check_slip("state of another server", |[_, second, _]| {
+    check_mistake("state of another server", |[_, second, _]| {
         second.setup_script = "cp ../raft-state/sequencer-1/*.db raft-state/sequencer-2";
     });
 });
 
 row!(min_peer_count_needs_all_servers, {
-    check_slip("--healthcheck.min-peer-count", |servers| {
+    check_mistake("--healthcheck.min-peer-count", |servers| {
         for server in servers {
             server.conductor.set("--healthcheck.min-peer-count", "2");
         }
