@@ -61,7 +61,7 @@ pub struct Committed {
     /// The directory that preserves the old entries, if there were any.
     pub replaced: Option<PathBuf>,
     /// The interrupted replacements that were recovered before the commit.
-    pub recovered: Vec<Recovery>,
+    pub interrupted: Vec<Recovery>,
 }
 
 impl Staging {
@@ -334,7 +334,7 @@ impl Staging {
     ) -> Result<Committed, E> {
         // A crash during these steps leaves a stage without a journal, which is discarded.
         self.sync_stage()?;
-        let recovered = self.root.recover(lock_entries)?;
+        let interrupted = self.root.recover(lock_entries)?;
         lock_entries(LockRequest::Entries)?;
         let has_old_entries = self.entries.iter().any(|entry| entry.old_inode.is_some());
         if has_old_entries && let Some(record) = build_record(&self)? {
@@ -360,7 +360,7 @@ impl Staging {
         self.root.created_dirs.keep();
         Ok(Committed {
             replaced: outcome?.replaced_dir,
-            recovered,
+            interrupted,
         })
     }
 

@@ -21,38 +21,38 @@ pub enum Error {
     /// The server in [`WriteOptions::only`](super::WriteOptions::only) is not in the plan.
     #[error("{id:?} is not a server of the cluster")]
     UnknownServer { id: String },
-    /// The output directory has other state in `files`. `run` lists the servers whose state has
+    /// The output directory has other state in `files`. `used` lists the servers whose state has
     /// been used.
     #[error(
         "the output directory already contains different state:{}{}",
-        indented_lines(run),
+        indented_lines(used),
         list_files(files)
     )]
     Existing {
         files: Vec<PathBuf>,
-        run: Vec<UsedState>,
+        used: Vec<UsedState>,
     },
-    /// A single server would get new state although the servers in `run` have already run. Its vote
+    /// A single server would get new state although the servers in `used` have already run. Its vote
     /// could then elect a leader that lacks committed entries.
     #[error(
         "cannot generate state only for server {id:?}, because other servers of the cluster have \
          already run:{}",
-        indented_lines(run)
+        indented_lines(used)
     )]
-    BesideRun { id: String, run: Vec<UsedState> },
+    BesideUsedState { id: String, used: Vec<UsedState> },
     /// The servers `ids` would get new state, while `directories` keep state of their cluster that may
     /// have produced blocks. Their votes could then elect a leader that lacks committed blocks.
     #[error(
         "cannot generate state for {}, because the cluster has already run, and could lose the \
          blocks in these directories:{}{}",
         one_line(&ids.join(", ")),
-        indented_lines(run),
+        indented_lines(used),
         list_files(directories)
     )]
     BesideBlocks {
         ids: Vec<String>,
         directories: Vec<PathBuf>,
-        run: Vec<UsedState>,
+        used: Vec<UsedState>,
     },
     /// The unsafe head would discard blocks of the replaced state. There is one of `findings` for
     /// each branch.
@@ -72,7 +72,7 @@ pub enum Error {
     /// The servers have unsuitable ids, or could not reach each other, so no leader would be
     /// stable.
     #[error("{0}")]
-    Unreached(SpecErrors),
+    UnsuitableMembers(SpecErrors),
     /// The server must not start yet, or not on the content of its directory, and no state may be
     /// generated for it.
     #[error("{reason}")]
@@ -115,10 +115,10 @@ impl Error {
     /// Returns the user's next step, if one is known. Following it loses no further data.
     pub fn hint(&self) -> Option<&'static str> {
         Some(match self {
-            Error::Existing { run, .. } if run.is_empty() => {
+            Error::Existing { used, .. } if used.is_empty() => {
                 "to replace these files, add --force. The old files are kept in .replaced-<time>"
             }
-            Error::Existing { run, .. } if !run.iter().any(UsedState::may_have_blocks) => {
+            Error::Existing { used, .. } if !used.iter().any(UsedState::may_have_blocks) => {
                 "no unsafe head was found in the existing state. If the cluster has never produced \
                  a block, stop all servers, add --force, and deploy the new state to every server"
             }
@@ -126,7 +126,7 @@ impl Error {
                 "new state would not contain the blocks in the existing state. Choose another \
                  --output-dir, or back up the existing state before you replace it"
             }
-            Error::BesideRun { .. } => {
+            Error::BesideUsedState { .. } => {
                 "start this server with an empty directory and --raft.bootstrap=false, then run \
                  `member add`. If it is still a member, run `member remove` before you start it. \
                  If the cluster has lost its quorum, use `recover plan`"
@@ -164,10 +164,10 @@ impl Error {
     pub(crate) fn is_multiline(&self) -> bool {
         match self {
             Error::Existing { .. }
-            | Error::BesideRun { .. }
+            | Error::BesideUsedState { .. }
             | Error::BesideBlocks { .. }
             | Error::DiscardsBlocks { .. }
-            | Error::Unreached(_)
+            | Error::UnsuitableMembers(_)
             | Error::Unfit { .. } => true,
             Error::State(error) => error.is_multiline(),
             Error::Durable(error) => error.is_multiline(),
@@ -184,7 +184,7 @@ impl Error {
             error => matches!(
                 error,
                 Error::Existing { .. }
-                    | Error::BesideRun { .. }
+                    | Error::BesideUsedState { .. }
                     | Error::BesideBlocks { .. }
                     | Error::DiscardsBlocks { .. }
                     | Error::PartOfCluster { .. }

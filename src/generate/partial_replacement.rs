@@ -136,7 +136,7 @@ pub(super) fn check_no_member_with_blocks_stays(
 
     let generated_terms = OnceCell::new();
     let mut directories = Vec::new();
-    let mut run = Vec::new();
+    let mut used = Vec::new();
     for name in staying_names {
         let stored = StoredServer::read(plan, root, name, &generated_terms);
         if stored.history < History::Unknown {
@@ -154,7 +154,7 @@ pub(super) fn check_no_member_with_blocks_stays(
         };
         if is_in_same_cluster {
             directories.push(root.path().join(name));
-            run.extend(UsedState::detect(name, &root.locate_after_recovery(name)));
+            used.extend(UsedState::detect(name, &root.locate_after_recovery(name)));
         }
     }
     if directories.is_empty() {
@@ -163,7 +163,7 @@ pub(super) fn check_no_member_with_blocks_stays(
     Err(Error::BesideBlocks {
         ids: written_ids.into_iter().map(str::to_owned).collect(),
         directories,
-        run,
+        used,
     })
 }
 

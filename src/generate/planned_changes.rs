@@ -137,7 +137,7 @@ impl Conflicts {
         }
         Error::Existing {
             files: self.files,
-            run: self.used_state,
+            used: self.used_state,
         }
     }
 }
@@ -267,9 +267,9 @@ fn check_others_are_unused(plan: &Plan<'_>, root: &Root, only_id: &str) -> Resul
     if used_state.is_empty() {
         Ok(())
     } else {
-        Err(Error::BesideRun {
+        Err(Error::BesideUsedState {
             id: only_id.to_owned(),
-            run: used_state,
+            used: used_state,
         })
     }
 }

@@ -508,7 +508,7 @@ fn writing_one_server_beside_used_state_requires_force() {
     );
     fs::remove_dir_all(dir.path().join("sequencer-1")).unwrap();
     let error = generate_into(&THREE_SERVERS, dir.path(), &only).unwrap_err();
-    assert!(matches!(error, Error::BesideRun { .. }), "{error}");
+    assert!(matches!(error, Error::BesideUsedState { .. }), "{error}");
     assert!(
         generate_into(
             &THREE_SERVERS,

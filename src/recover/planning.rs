@@ -10,8 +10,8 @@ use super::checks::safety_checks::{DraftPlan, PlanRemedy, choose_plan_remedy};
 use super::choices::head_choice::{ExecutionClient, HeadChoice, SeenBlocks, choose_head};
 use super::choices::members::{Members, build_cluster_spec};
 use super::choices::snapshot_position::choose_snapshot_position;
+use super::classification::chain_evidence::ClientTip;
 use super::classification::quorum_coverage::Coverage;
-use super::classification::witness::ClientTip;
 use super::classification::{Classification, ClassifiedInput};
 use super::inputs::input::Input;
 use super::plan_file::{

@@ -84,7 +84,7 @@ pub(crate) enum Claim {
 
 /// A server and its outline. Several may have the same id, if they are disks of one server.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Witness<'a> {
+pub(crate) struct OutlinedServer<'a> {
     pub id: &'a str,
     pub outline: &'a LogOutline,
 }
@@ -99,13 +99,13 @@ pub(crate) struct Violation<'a> {
     pub lagging: Vec<&'a str>,
 }
 
-/// Tests the latest proof of each kind against the `witnesses`, and returns the violations in the
+/// Tests the latest proof of each kind against the `outlined_servers`, and returns the violations in the
 /// order of [`Claim`]. `proofs` pairs each proof with the id of its server.
 ///
-/// A voter that is not among the witnesses may have the state.
+/// A voter that is not among these servers may have the state.
 pub(crate) fn find_violations<'a>(
     proofs: impl IntoIterator<Item = (&'a str, &'a MajorityProof)>,
-    witnesses: &[Witness<'a>],
+    outlined_servers: &[OutlinedServer<'a>],
 ) -> Vec<Violation<'a>> {
     let mut latest = BTreeMap::new();
     for (holder, proof) in proofs {
@@ -121,7 +121,7 @@ pub(crate) fn find_violations<'a>(
             Some(Violation {
                 holder,
                 claim: proof.claim,
-                lagging: proof.contradicting_voters(witnesses)?,
+                lagging: proof.contradicting_voters(outlined_servers)?,
             })
         })
         .collect()
@@ -129,10 +129,13 @@ pub(crate) fn find_violations<'a>(
 
 impl MajorityProof {
     /// Returns the voters that lack the state, if the others are too few in every configuration.
-    fn contradicting_voters<'a>(&self, witnesses: &[Witness<'a>]) -> Option<Vec<&'a str>> {
+    fn contradicting_voters<'a>(
+        &self,
+        outlined_servers: &[OutlinedServer<'a>],
+    ) -> Option<Vec<&'a str>> {
         let mut is_lacking: HashMap<&str, bool> = HashMap::new();
-        for witness in witnesses {
-            *is_lacking.entry(witness.id).or_insert(true) &= witness.outline.lacks(self.claim);
+        for server in outlined_servers {
+            *is_lacking.entry(server.id).or_insert(true) &= server.outline.lacks(self.claim);
         }
 
         let mut lagging = Vec::new();

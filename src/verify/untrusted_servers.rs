@@ -1,4 +1,4 @@
-//! Finds the servers that a recovery cannot trust as witnesses of what was committed.
+//! Finds the servers that a recovery cannot trust to show what was committed.
 //!
 //! A recovery proves that it keeps all committed entries by counting servers. That proof holds only
 //! for servers of one cluster that still have everything that they ever stored.
@@ -28,7 +28,7 @@ impl Suspect {
     }
 }
 
-/// The servers that cannot be trusted as witnesses.
+/// The servers that cannot be trusted to show what was committed.
 #[derive(Debug)]
 pub(crate) struct UntrustedServers {
     /// The first server that belongs to another cluster. If there is one, no others are searched

@@ -88,7 +88,7 @@ impl Options {
             &ProgressBar::bytes("compact"),
         )?;
 
-        for recovery in &outcome.recovered {
+        for recovery in &outcome.interrupted {
             report_interrupted_replacement(recovery);
         }
         let kept = match outcome.replaced {

@@ -63,7 +63,7 @@ pub enum SpecError {
     },
     /// The other servers could not reach a server at the address `item`.
     #[error("item {position} {item:?} cannot be used: {reason}")]
-    Unreached {
+    UnreachableAddress {
         position: usize,
         item: String,
         reason: String,
@@ -113,7 +113,7 @@ impl SpecError {
         match self {
             SpecError::Lengths { .. }
             | SpecError::Address { .. }
-            | SpecError::Unreached { .. }
+            | SpecError::UnreachableAddress { .. }
             | SpecError::HostOfOtherServer { .. } => SpecField::Nodes,
             SpecError::Id { .. } | SpecError::TooMany { .. } => SpecField::ServerIds,
             SpecError::Duplicate { field, .. } => *field,

@@ -181,7 +181,7 @@ impl ClusterSpec {
         let mut errors = Vec::new();
         for (server, reason) in unreachable_members(&self.configuration) {
             let index = servers.iter().position(|member| member.id == server.id);
-            errors.push(SpecError::Unreached {
+            errors.push(SpecError::UnreachableAddress {
                 position: index.unwrap_or_default() + 1,
                 item: server.address.clone(),
                 reason: reason.to_string(),

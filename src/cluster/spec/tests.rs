@@ -313,7 +313,7 @@ fn unreachable_addresses(nodes: &str) -> Vec<(usize, String)> {
     let spec = ClusterSpec::parse(&SpecText { nodes, ..VALID }).unwrap();
     let mut addresses = Vec::new();
     for error in spec.reachability_errors() {
-        let SpecError::Unreached { position, item, .. } = error else {
+        let SpecError::UnreachableAddress { position, item, .. } = error else {
             panic!("{nodes}: {error}")
         };
         addresses.push((position, item));

@@ -29,7 +29,7 @@ pub enum SpecWarning {
     Loopback { id: String, address: String },
     /// The other servers could not reach a server at its address.
     #[error("the address {address:?} of {id:?} cannot be used: {reason}")]
-    Unreached {
+    UnreachableAddress {
         id: String,
         address: String,
         reason: String,
@@ -72,7 +72,7 @@ pub(super) fn find_warnings(configuration: &Configuration) -> Vec<SpecWarning> {
         let address = server.address.clone();
         warnings.push(match reason {
             Unreachable::LocalOnly => SpecWarning::Loopback { id, address },
-            _ => SpecWarning::Unreached {
+            _ => SpecWarning::UnreachableAddress {
                 id,
                 address,
                 reason: reason.to_string(),

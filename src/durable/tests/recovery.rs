@@ -55,7 +55,7 @@ fn commit_replaces_the_entry_that_recovery_has_put_in_place() {
 
     let committed = result.unwrap();
     assert_eq!(recovery_lock_count, 1);
-    assert_eq!(committed.recovered.len(), 1);
+    assert_eq!(committed.interrupted.len(), 1);
     assert_eq!(read_text(&committed.replaced.unwrap().join("b/db")), "new");
     assert_eq!(read_tree(&dir.path().join("b")), FileTree::new());
 }

@@ -100,7 +100,7 @@ pub struct ApplyOutcome {
     pub replaced_dirs: Vec<PathBuf>,
     /// The crash recovery that preceded the write: interrupted replacements of earlier commands,
     /// which were finished or rolled back. This is unrelated to the recovery plan.
-    pub recovered: Vec<Recovery>,
+    pub interrupted: Vec<Recovery>,
     /// The warnings and notes of the checks that use the network, such as a client that was not
     /// checked, or a check that was overridden.
     pub findings: Vec<Finding>,
@@ -171,7 +171,7 @@ pub(super) fn apply_with_mount_points(
     for group in prepared {
         let committed = group.commit()?;
         replaced_dirs.extend(committed.replaced);
-        crash_recoveries.extend(committed.recovered);
+        crash_recoveries.extend(committed.interrupted);
     }
 
     // An undo point that holds only cluster.json comes after those that hold servers.
@@ -192,7 +192,7 @@ pub(super) fn apply_with_mount_points(
             .collect(),
         storage_dir: selection.storage_dir(),
         replaced_dirs,
-        recovered: crash_recoveries,
+        interrupted: crash_recoveries,
         findings,
     })
 }

@@ -15,10 +15,10 @@ use crate::other_leader::OtherLeader;
 use crate::payload::{EnvelopeError, Head, Release, detect_layout};
 use crate::raft::{Index, Server};
 use crate::recover::choices::head_choice::{ChosenHead, SeenBlocks};
+use crate::recover::classification::chain_evidence::{ChainEvidence, ClientTip};
 use crate::recover::classification::quorum_coverage::{Coverage, describe_missing_proof};
 use crate::recover::classification::source_server::SourceServer;
 use crate::recover::classification::trust::Exclusion;
-use crate::recover::classification::witness::{ClientTip, Witness};
 use crate::recover::classification::{Classification, ClassifiedInput, Quorum};
 use crate::recover::inputs::facts::Position;
 use crate::recover::inputs::input::Input;
@@ -122,7 +122,7 @@ fn check_quorum(
         Quorum::Unproven => return Some(unproven_quorum_finding(classification)),
         Quorum::Missing => {}
     }
-    if let Witness::Ahead(tip) = &classification.witness {
+    if let ChainEvidence::Ahead(tip) = &classification.chain_evidence {
         return Some(behind_chain_finding(tip));
     }
     let source = &classification.source;

@@ -246,7 +246,7 @@ fn validate_new_ids_and_addresses(
         }
     }
     for error in spec.reachability_errors() {
-        if let SpecError::Unreached { item: address, .. } = &error
+        if let SpecError::UnreachableAddress { item: address, .. } = &error
             && old_members
                 .servers
                 .iter()

@@ -2,23 +2,23 @@
 //! trusted. The later stages of a plan read this result, and do not judge an input again.
 
 pub(super) mod block_lead;
+pub(super) mod chain_evidence;
 pub(super) mod commitment;
 pub(super) mod quorum_coverage;
 pub(super) mod source_server;
 mod staleness;
 pub(super) mod survivors;
 pub(super) mod trust;
-pub(super) mod witness;
 
 use super::Error;
 use super::inputs::input::Input;
 use super::inputs::lineage::{Lineage, find_lineages};
 use crate::raft::Configuration;
 use block_lead::{find_block_beyond, lacks_parent_of};
+use chain_evidence::{ChainEvidence, ClientTip};
 use source_server::SourceServer;
 use staleness::{Staleness, find_staleness};
 use trust::{Exclusion, Trust, is_proven};
-use witness::{ClientTip, Witness};
 
 /// An input, and what the other inputs show about it.
 #[derive(Debug)]
@@ -52,7 +52,7 @@ pub(super) struct Classification<'a> {
     pub(super) members: Option<Configuration>,
     pub(super) inputs: Vec<ClassifiedInput<'a>>,
     /// What the clients show about the voters that the inputs alone let pass for a quorum.
-    pub(super) witness: Witness,
+    pub(super) chain_evidence: ChainEvidence,
 }
 
 impl<'a> Classification<'a> {
@@ -94,7 +94,7 @@ impl<'a> Classification<'a> {
             source,
             members: known_members(&source, present),
             inputs: inputs.collect(),
-            witness: Witness::Absent,
+            chain_evidence: ChainEvidence::Absent,
         }
     }
 
@@ -125,8 +125,8 @@ impl<'a> Classification<'a> {
         let Some(best_voter) = self.best_voter_of_quorum() else {
             return;
         };
-        self.witness = Witness::of(client_tip, best_voter);
-        if let Witness::Ahead(tip) = self.witness.clone()
+        self.chain_evidence = ChainEvidence::of(client_tip, best_voter);
+        if let ChainEvidence::Ahead(tip) = self.chain_evidence.clone()
             && self.quorum() == Quorum::Proven
             && best_voter.facts.has_been_used()
         {

@@ -9,11 +9,11 @@
 //! equivalent to one Raft election, and leader completeness holds across all membership changes.
 //! Half of the voters is not enough.
 //!
-//! The inputs may be plain copies, so the promise also needs the chain as a witness.
+//! The inputs may be plain copies, so the promise also needs evidence from the chain.
 
 use serde::{Deserialize, Serialize};
 
-use super::witness::Witness;
+use super::chain_evidence::ChainEvidence;
 use super::{Classification, Quorum};
 use crate::raft::Index;
 use crate::recover::inputs::block_evidence::BlockEvidence;
@@ -72,7 +72,7 @@ impl Coverage {
         };
         let is_proven = classification.quorum() == Quorum::Proven;
         let mut coverage = Coverage {
-            covered: is_proven && classification.witness == Witness::Agrees,
+            covered: is_proven && classification.chain_evidence == ChainEvidence::Agrees,
             covered_by_inputs: is_proven,
             configuration,
             voter_count: counted.len() + uncounted.len(),
@@ -143,27 +143,27 @@ impl Coverage {
 /// Returns the promise of a proven quorum, or says why the plan makes none.
 fn describe_proven_quorum(classification: &Classification<'_>) -> String {
     let unconfirmed = classification.unconfirmed_voters().join(", ");
-    match &classification.witness {
-        Witness::Absent => {
+    match &classification.chain_evidence {
+        ChainEvidence::Absent => {
             "The plan keeps every block of its inputs, and was not compared with the chain."
                 .to_owned()
         }
-        Witness::Behind(tip) => format!(
+        ChainEvidence::Behind(tip) => format!(
             "The plan keeps every block of its inputs, and was not compared with the chain, because \
              even {} lags at block {}.",
             tip.client, tip.number
         ),
-        Witness::Ahead(tip) => format!(
+        ChainEvidence::Ahead(tip) => format!(
             "The chain has advanced beyond the inputs, because {} has block {}.",
             tip.client, tip.number
         ),
-        Witness::Agrees if unconfirmed.is_empty() => {
+        ChainEvidence::Agrees if unconfirmed.is_empty() => {
             "No committed entry can be lost, provided that these servers were the last to run the \
              chain, that none has lost state since, and that the clients were not restored from \
              snapshots."
                 .to_owned()
         }
-        Witness::Agrees => format!(
+        ChainEvidence::Agrees => format!(
             "Committed entries are kept unless the `recover collect` output for {unconfirmed} \
              comes from a backup, or the clients were restored from snapshots."
         ),

@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
+use super::chain_evidence::ClientTip;
 use super::source_server::SourceServer;
 use super::staleness::{Staleness, find_staleness, has_head_of_restored_peer};
-use super::witness::ClientTip;
 use crate::raft::Term;
 use crate::recover::inputs::block_evidence::BlockEvidence;
 use crate::recover::inputs::facts::History;

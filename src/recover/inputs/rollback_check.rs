@@ -18,7 +18,7 @@ use crate::raft::{Index, Term};
 use crate::recover::Error;
 use crate::report::FindingId;
 use crate::state::StateDir;
-use crate::verify::{self, Claim, Suspect, UsedServer, Witness, find_violations};
+use crate::verify::{self, Claim, OutlinedServer, Suspect, UsedServer, find_violations};
 
 /// Records the evidence for each server that the other inputs show to be rolled back. A server that
 /// already has evidence keeps it.
@@ -141,7 +141,7 @@ fn find_forked_input(inputs: &[&Input]) -> Option<Suspect> {
 /// Finds the voters that lack what a majority must once have stored.
 fn voters_contradicting_proofs(inputs: &[&Input]) -> Vec<Suspect> {
     let mut proofs = Vec::new();
-    let mut witnesses = Vec::new();
+    let mut outlined_servers = Vec::new();
     // In a corrupt log, an entry that is unreadable is not missing, a term may be any number, and the
     // members may be outdated.
     for input in inputs.iter().filter(|input| input.facts.is_intact()) {
@@ -155,12 +155,12 @@ fn voters_contradicting_proofs(inputs: &[&Input]) -> Vec<Suspect> {
             .filter(|proof| is_reliable || matches!(proof.claim, Claim::Parent { .. }));
         proofs.extend(own_proofs.map(|proof| (id, proof)));
         if is_reliable {
-            witnesses.push(Witness { id, outline });
+            outlined_servers.push(OutlinedServer { id, outline });
         }
     }
 
     let mut suspects = Vec::new();
-    for violation in find_violations(proofs, &witnesses) {
+    for violation in find_violations(proofs, &outlined_servers) {
         let missing = describe_claim(violation.claim);
         suspects.extend(violation.lagging.iter().map(|id| Suspect {
             id: (*id).to_owned(),

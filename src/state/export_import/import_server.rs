@@ -28,7 +28,7 @@ pub(crate) struct ServerImport<'a> {
 pub(crate) struct ImportedServer {
     pub log: Imported,
     /// The interrupted commands that were cleaned up on the way.
-    pub recovered: Vec<Recovery>,
+    pub interrupted: Vec<Recovery>,
 }
 
 /// A reason why a server directory was not created.
@@ -75,8 +75,8 @@ impl ServerImport<'_> {
         write_term_only_store(log.last_term, stable_file, self.page_size)
             .map_err(ServerImportError::StableStore)?;
 
-        let recovered = stage.commit(Operation::LogImport)?.recovered;
-        Ok(ImportedServer { log, recovered })
+        let interrupted = stage.commit(Operation::LogImport)?.interrupted;
+        Ok(ImportedServer { log, interrupted })
     }
 
     /// Finishes an import that was killed after it had renamed the directory into place. No other
@@ -85,7 +85,7 @@ impl ServerImport<'_> {
         if find_interrupted_stage([self.root])?.is_none() {
             return Ok(Vec::new());
         }
-        Ok(self.lock_destination()?.finish_unchanged()?.recovered)
+        Ok(self.lock_destination()?.finish_unchanged()?.interrupted)
     }
 
     /// Takes the locks for creating the directory.

@@ -171,7 +171,7 @@ pub(crate) struct Replacement {
     root: Root,
     locks: ServerLocks,
     /// The interrupted replacements of earlier commands that have been recovered.
-    recovered: Vec<Recovery>,
+    interrupted: Vec<Recovery>,
     mode: RunMode,
     /// Whether the new state is a copy of servers that stay in another directory.
     is_copy: bool,
@@ -222,7 +222,7 @@ impl Replacement {
             targets,
             root,
             locks: ServerLocks::default(),
-            recovered: Vec::new(),
+            interrupted: Vec::new(),
             mode: RunMode::Real,
             is_copy: false,
         }
@@ -305,11 +305,11 @@ impl Replacement {
                 path: self.targets.root.clone(),
             });
         }
-        let recovered = self
+        let interrupted = self
             .root
             .recover(&mut |moved| self.locks.lock_before_move(moved))?;
-        let was_interrupted = !recovered.is_empty();
-        self.recovered.extend(recovered);
+        let was_interrupted = !interrupted.is_empty();
+        self.interrupted.extend(interrupted);
         Ok(was_interrupted)
     }
 
@@ -318,7 +318,7 @@ impl Replacement {
         self.recover_interrupted()?;
         Ok(Committed {
             replaced: None,
-            recovered: self.recovered,
+            interrupted: self.interrupted,
         })
     }
 
@@ -331,7 +331,7 @@ impl Replacement {
             targets,
             root,
             locks,
-            recovered,
+            interrupted,
             mode,
             is_copy,
         } = self;
@@ -378,7 +378,7 @@ impl Replacement {
             restored_access: BTreeMap::new(),
             targets,
             locks,
-            recovered,
+            interrupted,
             mode,
         })
     }
@@ -407,7 +407,7 @@ pub(crate) struct Stage {
     restored_access: BTreeMap<PathBuf, FileAccess>,
     targets: ReplacementTargets,
     locks: ServerLocks,
-    recovered: Vec<Recovery>,
+    interrupted: Vec<Recovery>,
     mode: RunMode,
 }
 
@@ -562,7 +562,7 @@ impl Stage {
     /// Discards the staged files. Returns the interrupted replacements that were recovered before
     /// staging.
     pub(crate) fn abort(self) -> Vec<Recovery> {
-        self.recovered
+        self.interrupted
     }
 
     /// Installs all staged files atomically. The old state is kept together with a
@@ -576,12 +576,12 @@ impl Stage {
         if self.mode == RunMode::DryRun {
             return Ok(Committed {
                 replaced: None,
-                recovered: self.abort(),
+                interrupted: self.abort(),
             });
         }
         let Committed {
             replaced,
-            recovered,
+            interrupted,
         } = self.files.commit_with_record(
             &mut |moved| self.locks.lock_before_move(moved),
             |staging| {
@@ -590,10 +590,10 @@ impl Stage {
                 ))
             },
         )?;
-        self.recovered.extend(recovered);
+        self.interrupted.extend(interrupted);
         Ok(Committed {
             replaced,
-            recovered: self.recovered,
+            interrupted: self.interrupted,
         })
     }
 }

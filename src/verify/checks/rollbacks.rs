@@ -13,7 +13,7 @@ use crate::state::entries::Entries;
 use crate::state::origin::copy_mark::restored_from_running;
 use crate::verify::history::ServerLogs;
 use crate::verify::log_reread::map_entries;
-use crate::verify::majority::{Claim, LogOutline, Violation, Witness, find_violations};
+use crate::verify::majority::{Claim, LogOutline, OutlinedServer, Violation, find_violations};
 use crate::verify::node_queries::{
     current_configuration, is_voter, last_index, most_up_to_date, usable_voters,
 };
@@ -47,19 +47,19 @@ impl<'a> RollbackCheck<'a> {
         let outlines: Vec<_> = logs
             .map(|log| (log.id(), LogOutline::new(log.node, log.history)))
             .collect();
-        let mut witnesses: Vec<_> = outlines
+        let mut outlined_servers: Vec<_> = outlines
             .iter()
-            .map(|(id, outline)| Witness { id, outline })
+            .map(|(id, outline)| OutlinedServer { id, outline })
             .collect();
         let proofs = outlines
             .iter()
             .flat_map(|(id, outline)| outline.proofs.iter().map(|proof| (*id, proof)));
-        let violations = find_violations(proofs.clone(), &witnesses);
+        let violations = find_violations(proofs.clone(), &outlined_servers);
 
         // A server that kept running after its copy may have stored what the later copies have.
         let running_ids = restored_from_running(self.logs.nodes());
-        witnesses.retain(|witness| !running_ids.contains(&witness.id));
-        let outlasts_lease = find_violations(proofs, &witnesses)
+        outlined_servers.retain(|server| !running_ids.contains(&server.id));
+        let outlasts_lease = find_violations(proofs, &outlined_servers)
             .iter()
             .any(|violation| matches!(violation.claim, Claim::Lease(_)));
         // If running servers are copied one after another, the last copy always has more blocks. A

@@ -333,7 +333,7 @@ impl Options {
     fn generate_failure(&self, error: Error) -> Failure {
         match error {
             Error::UnknownServer { id } => unknown_server_failure(&id),
-            Error::Unreached(unsuitable_members) => {
+            Error::UnsuitableMembers(unsuitable_members) => {
                 // --nodes overrides the members in a file, so the file is not blamed then.
                 let source = match &self.members {
                     Some(path) if self.nodes.is_none() => MemberSource::File(path),
@@ -368,10 +368,10 @@ fn report_findings(findings: &[Finding]) {
 
 /// Prints notes about the files that were already in the output directory.
 fn report_replacements(outcome: &Generated) {
-    for recovery in &outcome.recovered {
+    for recovery in &outcome.interrupted {
         report_interrupted_replacement(recovery);
     }
-    for used_server in &outcome.run {
+    for used_server in &outcome.used {
         notice(format_args!("note: replaced {used_server}"));
     }
     report_unchanged(&outcome.foreign);

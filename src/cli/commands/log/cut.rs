@@ -77,7 +77,7 @@ impl Options {
         )
         .map_err(salvage_failure)?;
 
-        for recovery in &cut.recovered {
+        for recovery in &cut.interrupted {
             report_interrupted_replacement(recovery);
         }
         self.format

@@ -76,10 +76,10 @@ impl Options {
             page_size: self.page_size,
         };
         if directory.symlink_metadata().is_ok() {
-            let recovered = import
+            let interrupted = import
                 .finish_interrupted()
                 .map_err(|error| self.import_failure(error, directory))?;
-            for recovery in &recovered {
+            for recovery in &interrupted {
                 report_interrupted_replacement(recovery);
             }
             return Err(already_exists(directory));
@@ -93,11 +93,11 @@ impl Options {
             .map_err(Failure::new)?;
         let ImportedServer {
             log: imported,
-            recovered,
+            interrupted,
         } = import
             .run(lines, || self.start_progress_bar())
             .map_err(|error| self.import_failure(error, directory))?;
-        for recovery in &recovered {
+        for recovery in &interrupted {
             report_interrupted_replacement(recovery);
         }
 

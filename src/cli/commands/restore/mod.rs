@@ -366,7 +366,7 @@ impl RestoreFlags {
     /// Replaces the current state with the staged backup, and prints the result.
     fn commit(&self, prepared: PreparedRestore, skipped: &[SkippedBackup]) -> Result<(), Failure> {
         let Restored { plan, committed } = with_spinner("replacing", || prepared.apply())?;
-        for recovery in &committed.recovered {
+        for recovery in &committed.interrupted {
             report_interrupted_replacement(recovery);
         }
         report_changed_owner(&plan);

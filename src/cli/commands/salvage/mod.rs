@@ -114,7 +114,7 @@ impl Options {
         )
         .map_err(salvage_failure)?;
 
-        for recovery in &salvaged.recovered {
+        for recovery in &salvaged.interrupted {
             report_interrupted_replacement(recovery);
         }
         set_quiet_findings(

@@ -194,7 +194,7 @@ impl Options {
 
     /// Prints the notes and warnings about interrupted commands, other servers and the old state.
     fn print_notices(&self, outcome: &ApplyReport<'_>) {
-        for recovery in &outcome.applied.recovered {
+        for recovery in &outcome.applied.interrupted {
             report_interrupted_replacement(recovery);
         }
 

@@ -19,7 +19,7 @@ pub(crate) struct ClientTip {
 
 /// What the clients show about the most up-to-date log of a quorum.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Witness {
+pub(crate) enum ChainEvidence {
     /// No client has answered, or there is no quorum to compare.
     Absent,
     /// Even the highest client lacks the parent of the quorum's head.
@@ -55,14 +55,14 @@ impl ClientTip {
     }
 }
 
-impl Witness {
+impl ChainEvidence {
     /// Compares the `highest` block of the clients with the head of `best_voter`.
-    pub(super) fn of(highest: Option<ClientTip>, best_voter: &Input) -> Witness {
+    pub(super) fn of(highest: Option<ClientTip>, best_voter: &Input) -> ChainEvidence {
         match highest {
-            None => Witness::Absent,
-            Some(tip) if lacks_parent_of(best_voter, tip.number) => Witness::Ahead(tip),
-            Some(tip) if tip.lacks_parent_of_head(best_voter) => Witness::Behind(tip),
-            Some(_) => Witness::Agrees,
+            None => ChainEvidence::Absent,
+            Some(tip) if lacks_parent_of(best_voter, tip.number) => ChainEvidence::Ahead(tip),
+            Some(tip) if tip.lacks_parent_of_head(best_voter) => ChainEvidence::Behind(tip),
+            Some(_) => ChainEvidence::Agrees,
         }
     }
 }
