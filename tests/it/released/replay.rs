@@ -49,7 +49,12 @@ impl LineResult {
 /// Runs the commands of `line`, which are joined by `&&`, in a new directory with files from
 /// `archive`.
 pub(super) fn replay_line(program: &str, archive: &[u8], line: &str) -> LineResult {
-    let dir = temp_dir();
+    // The recorded result of a preflight check includes the error about a volume in memory.
+    let dir = if cfg!(target_os = "linux") && line.to_lowercase().contains("preflight") {
+        tempfile::tempdir_in("/dev/shm").unwrap()
+    } else {
+        temp_dir()
+    };
     unpack_named_directories(archive, dir.path(), line);
     repair_journal_inodes(dir.path());
     let before = read_file_tree(dir.path());
