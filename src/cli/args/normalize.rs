@@ -338,6 +338,31 @@ pub(crate) fn refuse_placeholder(text: &str) -> Result<(), String> {
 mod tests {
     use super::*;
 
+    /// The rules find subcommands and arguments by name, so a rename would turn one off.
+    #[test]
+    fn every_name_in_a_rule_is_declared() {
+        let root = crate::cli::command();
+        let find = |path: &str| {
+            let mut names = path.split(' ');
+            names.try_fold(&root, |command, name| command.find_subcommand(name))
+        };
+        for (path, id) in [
+            ("member remove", "id"),
+            ("member pause", "ids"),
+            ("backup", "backup_dir"),
+            ("generate", "members"),
+            ("verify", "state_dir"),
+            ("explain", "words"),
+        ] {
+            let mut args = find(path).unwrap().get_arguments();
+            assert!(args.any(|arg| arg.get_id() == id), "{path}: {id}");
+        }
+        for name in SUBCOMMANDS_WITH_EXISTING_IDS {
+            let command = find(name).or_else(|| find(&format!("recover {name}")));
+            assert_eq!(command.map(clap::Command::get_name), Some(name));
+        }
+    }
+
     /// Returns the normalized arguments, or the error message.
     fn normalize(args: &[&str]) -> Result<Vec<String>, String> {
         let command = crate::cli::command();
