@@ -47,7 +47,7 @@ pub(crate) const SWITCHES: [&str; 13] = [
 ];
 
 /// Programs whose names start with `op-conductor`, but which are not op-conductor.
-const SIMILARLY_NAMED_PROGRAMS: [&str; 3] =
+pub(crate) const SIMILARLY_NAMED_PROGRAMS: [&str; 3] =
     ["op-conductor-init", "op-conductor-ops", "op-conductor-mon"];
 
 /// The prefix of the environment variables that op-conductor reads.

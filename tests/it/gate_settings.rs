@@ -171,6 +171,13 @@ fn file_that_does_not_parse_is_refused_without_its_text() {
 }
 
 #[test]
+fn script_with_windows_line_ends_or_a_byte_order_mark_is_refused() {
+    for start in ["#!/bin/sh\r\n", "\u{feff}#!/bin/sh\n"] {
+        run_gate(&format!("{start}exec op-conductor --paused")).expect_in_stderr("dos2unix");
+    }
+}
+
+#[test]
 fn deeply_nested_yaml_is_refused() {
     run_gate(&"- ".repeat(100_000)).expect_in_stderr("too many values, aliases or levels");
     run_gate(&"[".repeat(100_000)).expect_in_stderr("--conductor-settings: line 1, column");

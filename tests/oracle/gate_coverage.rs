@@ -240,7 +240,7 @@ fn advice_for_servers_that_differ_keeps_the_accepted_names_of_the_configuration(
     fs::write(workspace.path("settings"), compose).unwrap();
     fs::write(
         workspace.path("gate.toml"),
-        "[gate]\naccept = ['flag:stale']",
+        "[gate]\naccept = ['flag:stale', 'untested:required-flags']",
     )
     .unwrap();
     let mut args = vec![
@@ -252,7 +252,8 @@ fn advice_for_servers_that_differ_keeps_the_accepted_names_of_the_configuration(
     args.extend(refusal.split_whitespace().next_back());
 
     let target = &workspace.run_gate_json(&args, 0)["targets"][0];
-    assert_eq!(target["changes"][0]["name"], "setting:raft.lease-timeout");
+    let mut changes = target["changes"].as_array().unwrap().iter();
+    assert!(changes.any(|change| change["name"] == "setting:raft.lease-timeout"));
     assert_eq!(target["unmatched_names"], json!(["flag:stale"]));
 }
 

@@ -254,7 +254,7 @@ fn possible_command_prefixes(image: &Image) -> Vec<Vec<String>> {
     if !command.is_empty() {
         prefixes.push(command);
     }
-    if image.has_entrypoint {
+    if !image.entry_point.is_empty() {
         prefixes.push(Vec::new());
     }
     prefixes

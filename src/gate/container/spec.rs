@@ -185,7 +185,7 @@ mod tests {
             id: "sha256:1".to_owned(),
             digests: Vec::new(),
             registry_error: None,
-            has_entrypoint: true,
+            entry_point: vec!["/main".to_owned()],
             command_prefix: Vec::new(),
             user: Default::default(),
             is_read_only: false,

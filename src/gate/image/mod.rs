@@ -29,7 +29,7 @@ pub struct Image {
     pub(super) digests: Vec<String>,
     /// The reason why a copy from a registry could not be compared with what its tag names there.
     pub(super) registry_error: Option<String>,
-    pub(super) has_entrypoint: bool,
+    pub(super) entry_point: Vec<String>,
     /// The arguments between the entry point and the gate's own. Initially, this is the image's
     /// `CMD`.
     pub(super) command_prefix: Vec<String>,
@@ -175,7 +175,7 @@ async fn inspect(docker: &Docker, name: &str) -> Result<Image, Error> {
         id: details.id.unwrap_or_default(),
         digests: details.repo_digests.unwrap_or_default(),
         registry_error: None,
-        has_entrypoint: !config.entrypoint.unwrap_or_default().is_empty(),
+        entry_point: config.entrypoint.unwrap_or_default(),
         command_prefix: config.cmd.unwrap_or_default(),
         user: User(config.user.unwrap_or_default()),
         is_read_only: false,

@@ -95,8 +95,12 @@ mod tests {
         let [old, new] =
             [OLD_HELP, NEW_HELP].map(|help| Vec::from_iter(help.lines().map(str::to_owned)));
         let help = FlagChanges::between(&parse_flag_defaults(&old), &parse_flag_defaults(&new));
-        let accepted =
-            ["untested:raft.port", "setting:raft.port"].map(|name| name.parse().unwrap());
+        let accepted = [
+            "untested:raft.port",
+            "setting:raft.port",
+            "untested:required-flags",
+        ]
+        .map(|name| name.parse().unwrap());
         let input = SettingsInput {
             file,
             accepted: &accepted,

@@ -25,14 +25,24 @@ pub(super) fn find_start_obstacle(
                 return Some(format!("{target} would exit on each of the flags {flags}"));
             }
         }
-        // The user of an image that the gate has built says nothing about the deployment.
+        // The user and the entry point of an image that the gate has built say nothing about the
+        // deployment.
+        if !matches!(target, Target::Image(_)) {
+            continue;
+        }
         let user = &program.image.user;
-        if matches!(target, Target::Image(_)) && settings.forbids_user(user) {
+        if settings.forbids_user(user) {
             return Some(format!(
                 "{target} runs as {}, but runAsNonRoot requires a numeric user other than 0. Set \
                  runAsUser",
                 user.describe(program.uid)
             ));
+        }
+        // An upgrade may change the command together with the image.
+        if index + 1 == programs.len()
+            && let Some(mismatch) = settings.find_command_mismatch(&program.image.entry_point)
+        {
+            return Some(format!("{target}: {mismatch}"));
         }
     }
     None

@@ -4,8 +4,9 @@
 //!
 //! 1. `parse` reads the servers of the file, and notes what the file does not contain.
 //! 2. `precedence` chooses the one setting of each option that all test servers get.
-//! 3. `untested` lists what is neither tested nor replaced. No container has started so far.
-//! 4. `selection` gives each release its settings, and finds those that it rejects or does not read.
+//! 3. `validation` refuses the values on which op-conductor would exit.
+//! 4. `untested` lists what is neither tested nor replaced. No container has started so far.
+//! 5. `selection` gives each release its settings, and finds those that it rejects or does not read.
 
 mod names;
 mod parse;
@@ -13,6 +14,7 @@ mod precedence;
 mod release_settings;
 mod selection;
 mod untested;
+mod validation;
 mod values;
 mod verbatim;
 
@@ -20,10 +22,10 @@ use std::collections::BTreeSet;
 
 pub(super) use self::names::variable_for_flag;
 use self::names::{
-    RESERVED_FLAGS, is_address, is_in_known_group, is_port, is_reserved, is_switch, option_name,
-    usual_flag, value_type,
+    RESERVED_FLAGS, is_address, is_in_known_group, is_never_address, is_port, is_reserved,
+    is_switch, option_name, usual_flag,
 };
-use self::parse::{FileError, Server, Setting, Value};
+use self::parse::{FileError, Launch, Server, Setting, Value};
 use self::precedence::{OptionSettings, boolean, group_by_option};
 use self::release_settings::{DEFAULTS, PAUSED};
 pub(super) use self::release_settings::{Phase, ReleaseSettings};
@@ -31,15 +33,12 @@ pub(crate) use self::selection::{IgnoreReason, IgnoredSetting};
 pub(super) use self::selection::{Interface, Selection};
 pub(crate) use self::untested::Untested;
 use self::untested::find_untested;
-use self::values::{has_type, may_be_address, parse_go_boolean};
+use self::values::{may_be_address, parse_go_boolean};
 pub(crate) use self::verbatim::VerbatimFlag;
 use super::RPC_PORT;
 use super::image::{Deployment, User};
 use super::interface::conductor_help::FlagVariables;
 use super::interface::{AcceptedNames, Change, ChangeName};
-
-/// The maximum number of different names of settings. Each can cost the start of a container.
-const MAX_NAME_COUNT: usize = 1000;
 
 /// Numbers that another setting requires. If the user accepts that their value is untested, the gate
 /// uses 1.
@@ -121,7 +120,7 @@ impl Settings {
             verbatim: input.verbatim,
             ..Settings::default()
         };
-        settings.check_values()?;
+        settings.validate()?;
         settings.choose_container_settings(&input.container);
 
         let mut items = find_untested(&settings, &file.omissions, &input.container);
@@ -141,26 +140,6 @@ impl Settings {
             return Err(SettingsError::Untested { items, accept_flag });
         }
         Ok(settings)
-    }
-
-    /// Fails if op-conductor would exit on a value. It also parses the values that others override.
-    fn check_values(&self) -> Result<(), FileError> {
-        let mut names = BTreeSet::new();
-        for setting in self.all_settings() {
-            let Setting { name, value, line } = setting;
-            names.insert(name);
-            if names.len() > MAX_NAME_COUNT {
-                return Err(FileError::TooLong { line: *line });
-            }
-            if let (Some(value), Some(value_type)) = (value.literal(), value_type(name))
-                && !is_empty_variable(setting)
-                && !has_type(value, value_type)
-            {
-                let name = name.clone();
-                return Err(FileError::InvalidValue { line: *line, name });
-            }
-        }
-        Ok(())
     }
 
     /// Takes the user and the kind of root file system from the `flags`, or else from the file.
@@ -205,6 +184,31 @@ impl Settings {
         let is_non_root = user.name().parse::<u64>().is_ok_and(|uid| uid != 0);
         let mut servers = self.configured_servers();
         !is_non_root && servers.any(|server| server.security.requires_non_root)
+    }
+
+    /// Describes why a container's arguments do not fit an image with this `entry_point`. An entry
+    /// point that does not name op-conductor may be a script that accepts both kinds of arguments.
+    pub(super) fn find_command_mismatch(&self, entry_point: &[String]) -> Option<String> {
+        let runs_conductor = entry_point
+            .iter()
+            .any(|word| parse::is_conductor_program(word));
+        for server in self.configured_servers() {
+            let line = server.line;
+            if server.launch == Launch::FlagsAsArguments && entry_point.is_empty() {
+                return Some(format!(
+                    "the image has no ENTRYPOINT, so the container in line {line} of the settings \
+                     would run its first flag as a program. Put op-conductor before the flags"
+                ));
+            }
+            if server.launch == Launch::ProgramAsArgument && runs_conductor {
+                return Some(format!(
+                    "the image's ENTRYPOINT is op-conductor, which would ignore all arguments of \
+                     the container in line {line} of the settings, because they begin with a \
+                     program. Pass only flags, or replace the entry point"
+                ));
+            }
+        }
+        None
     }
 
     /// Returns whether the user has given a settings file, by which some server starts unpaused.
@@ -259,7 +263,9 @@ impl Settings {
             return Err(reason);
         }
         match &setting.value {
-            Value::Literal(value) if may_be_address(value) => Err(IgnoreReason::PossibleAddress),
+            Value::Literal(value) if may_be_address(value) && !is_never_address(&setting.name) => {
+                Err(IgnoreReason::PossibleAddress)
+            }
             Value::Literal(value) => Ok(value),
             Value::External if REQUIRED_COUNTS.contains(&option_name(&setting.name).as_str()) => {
                 Ok("1")

@@ -10,6 +10,21 @@ pub(super) const OWN_VARIABLE_PREFIX: &str = "OP_CONDUCTOR_INIT_";
 pub(super) const SERVER_ID_FLAG: &str = "raft.server.id";
 pub(super) const NETWORK_FLAG: &str = "network";
 pub(super) const ROLLUP_CONFIG_FLAG: &str = "rollup.config";
+/// The flag whose value is a word, and yet no secret.
+pub(super) const CHECK_API_FLAG: &str = "healthcheck.execution-p2p-check-api";
+
+/// The flags without which every release exits. (op-conductor/flags/flags.go `CheckRequired`)
+pub(super) const REQUIRED_FLAGS: [&str; 9] = [
+    "consensus.addr",
+    "consensus.port",
+    SERVER_ID_FLAG,
+    "raft.storage.dir",
+    "node.rpc",
+    "execution.rpc",
+    "healthcheck.interval",
+    "healthcheck.unsafe-interval",
+    "healthcheck.min-peer-count",
+];
 
 /// Flags that the gate sets itself, because they describe the test network or the log that it reads.
 pub(super) const RESERVED_FLAGS: [&str; 13] = [
@@ -112,6 +127,18 @@ pub(super) fn is_address(name: &str) -> bool {
     const OTHERS: [&str; 2] = ["NETWORK", "PPROF_TYPE"];
     let option = option_name(name);
     has_suffix(&option, &["_ADDR", "_PATH", "_RPC", "_URL"]) || OTHERS.contains(&option.as_str())
+}
+
+/// Returns whether op-conductor never takes an option's value for an address, whatever it looks like.
+pub(super) fn is_never_address(name: &str) -> bool {
+    let option = option_name(name);
+    option == option_name(CHECK_API_FLAG) || has_suffix(&option, &["_MB", "_SIZE", "_TIMEOUT"])
+}
+
+/// Returns whether an option is in a group that no other program of a sequencer has.
+pub(super) fn is_unique_to_conductor(name: &str) -> bool {
+    let option = option_name(name);
+    option.starts_with("RAFT_") || option.starts_with("HEALTHCHECK_")
 }
 
 pub(super) fn is_port(name: &str) -> bool {

@@ -13,16 +13,16 @@ use std::fmt;
 
 use serde::Serialize;
 
-use super::names::{NETWORK_FLAG, ROLLUP_CONFIG_FLAG, option_name, usual_flag};
+use super::names::{CHECK_API_FLAG, NETWORK_FLAG, ROLLUP_CONFIG_FLAG, option_name, usual_flag};
 use super::parse::Setting;
 use super::precedence::have_same_value;
-use super::values::is_plain_value;
+use super::values::{is_plain_value, may_be_address};
 use super::{ReleaseSettings, Settings, is_empty_variable, is_unset};
 use crate::gate::interface::conductor_help::FlagVariables;
 use crate::gate::interface::{Change, ChangeKind, ChangeStatus, is_removed_upstream};
 
-/// The flag whose value is a word, and yet no secret.
-const ENUMERATED_FLAG: &str = "healthcheck.execution-p2p-check-api";
+/// The flags that the gate overrides, and whose valid values differ between releases.
+const LOG_FLAGS: [&str; 2] = ["log.format", "log.level"];
 
 /// The reason why a setting is not passed to a release.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -116,11 +116,11 @@ impl Settings {
         }
         self.select_verbatim(&mut selection, releases);
         self.select_chain(&mut selection, releases);
+        self.select_log_values(&mut selection, releases);
 
         if let Some(newest) = releases.last().filter(|release| !release.flags.is_empty()) {
             self.check_variables(&mut selection, *newest, releases);
         }
-        self.check_builder_url(&mut selection);
         selection
     }
 
@@ -204,6 +204,24 @@ impl Settings {
         }
     }
 
+    /// Lets each release parse the file's values of the [`LOG_FLAGS`], and exit on an invalid one. The
+    /// gate's own values follow, and take effect.
+    fn select_log_values(&self, selection: &mut Selection, releases: &[Interface<'_>]) {
+        for (settings, release) in selection.releases.iter_mut().zip(releases) {
+            let mut arguments = BTreeSet::new();
+            for setting in self.all_settings() {
+                if let Some(flag) = release.flag_of(setting)
+                    && LOG_FLAGS.contains(&flag.as_str())
+                    && let Some(value) = setting.value.literal()
+                    && !is_empty_variable(setting)
+                {
+                    arguments.insert(format!("--{flag}={value}"));
+                }
+            }
+            settings.arguments.extend(arguments);
+        }
+    }
+
     /// Adds a change for each variable of the file that the `newest` of the `releases` does not read,
     /// and a warning for each that it may not read.
     fn check_variables(
@@ -231,23 +249,6 @@ impl Settings {
                 }
                 Some(_) => {}
             }
-        }
-    }
-
-    /// Warns if op-conductor starts only because the gate has given it the URL of rollup-boost.
-    fn check_builder_url(&self, selection: &mut Selection) {
-        const URL_FLAG: &str = "rollup-boost.next-healthcheck-url";
-        let needs_url = selection
-            .releases
-            .iter()
-            .any(|release| release.is_enabled("rollup-boost.next-enabled"));
-        let is_in_file = self
-            .find_option(URL_FLAG)
-            .is_some_and(|option| option.chosen.value.literal() != Some(""));
-        if needs_url && !is_in_file && self.find_verbatim(URL_FLAG).is_none() {
-            selection.warnings.push(format!(
-                "--rollup-boost.next-enabled requires --{URL_FLAG}, which only gate has set"
-            ));
         }
     }
 }
@@ -327,7 +328,8 @@ impl Selection {
                 value
             };
             settings.values.insert(flag.clone(), value.to_owned());
-            if value.is_empty() || is_plain_value(value) || flag == ENUMERATED_FLAG {
+            let is_api_name = flag == CHECK_API_FLAG && !may_be_address(value);
+            if value.is_empty() || is_plain_value(value) || is_api_name {
                 self.list_as_applied(format!("--{flag}={value}"));
             } else {
                 self.list_as_applied(format!("--{flag}"));

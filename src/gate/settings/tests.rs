@@ -31,6 +31,11 @@ impl Help {
     }
 }
 
+/// The flags without which a container is refused.
+const REQUIRED: &str = "--consensus.addr=a --consensus.port=50050 --raft.server.id=a \
+    --raft.storage.dir=a --node.rpc=a --execution.rpc=a --healthcheck.interval=1 \
+    --healthcheck.unsafe-interval=1 --healthcheck.min-peer-count=1";
+
 /// Reads a settings file, with the `flags` of `--conductor-flag` and the names in `accept`.
 fn read_with(text: &str, flags: &[&str], accept: &str) -> Result<Settings, SettingsError> {
     let accepted = Vec::from_iter(
@@ -371,8 +376,9 @@ fn supplied_deployments_need_no_acceptance() {
 
 /// Returns a pod whose only container has this security context.
 fn pod_with(context: &str) -> String {
+    let arguments = REQUIRED.replace(' ', ", ");
     format!(
-        "kind: Pod\nspec: {{containers: [{{args: [--paused], securityContext: {{{context}}}}}]}}"
+        "kind: Pod\nspec: {{containers: [{{args: [{arguments}], securityContext: {{{context}}}}}]}}"
     )
 }
 
@@ -516,7 +522,6 @@ fn value_on_which_every_release_exits_is_an_error() {
     for setting in [
         "HEALTHCHECK_SAFE_ENABLED=yes",
         "HEALTHCHECK_INTERVAL=5s",
-        "RPC_PORT=tcp://10.0.0.1:8547",
         "RAFT_LEASE_TIMEOUT=5\n--raft.lease-timeout=5s",
     ] {
         let result = read(&format!("OP_CONDUCTOR_{setting}"));
@@ -531,19 +536,105 @@ fn value_on_which_every_release_exits_is_an_error() {
 }
 
 #[test]
-fn required_setting_is_supplied_and_its_absence_is_a_warning() {
+fn replaced_value_on_which_op_conductor_exits_is_an_error() {
+    for (text, expected) in [
+        ("OP_CONDUCTOR_RPC_PORT=tcp://10.0.0.1:8547", "ServiceLink"),
+        ("OP_CONDUCTOR_RAFT_SERVER_ID=", "EmptyValue"),
+        ("--node.rpc=", "EmptyValue"),
+        ("--rpc.port=65536", "PortRange"),
+        ("--rpc.port=7300 --metrics.enabled", "PortConflict"),
+        ("--metrics.port=8545 --metrics.enabled", "PortConflict"),
+        (
+            "--rpc.port=8546 --rollupboost.ws-url=ws://a",
+            "PortConflict",
+        ),
+        (
+            "--rpc.port=1 --rpc.addr=a --consensus.port=1 --consensus.addr=a",
+            "PortConflict",
+        ),
+    ] {
+        let error = format!("{:?}", read(text).unwrap_err());
+        assert!(error.contains(expected), "{text}: {error}");
+    }
+    for text in [
+        "OP_CONDUCTOR_RAFT_SERVER_ID=\n--raft.server.id=a",
+        "--rpc.port=7300 --metrics.enabled=false",
+        "--rpc.port=0 --consensus.port=0",
+        "--rpc.port=1 --rpc.addr=a --consensus.port=1 --consensus.addr=b",
+        "--metrics.port=8545 --metrics.enabled $MORE",
+    ] {
+        assert!(read_with(text, &[], "untested:MORE").is_ok(), "{text}");
+    }
+}
+
+#[test]
+fn release_judges_the_values_of_the_log_and_of_options_that_are_no_address() {
+    let release = Help::new(&[
+        "log.level",
+        "log.format",
+        "healthcheck.execution-p2p-check-api",
+    ]);
+    let text = "OP_CONDUCTOR_LOG_LEVEL=warning\nOP_CONDUCTOR_LOG_FORMAT=\n\
+                --log.level=info --healthcheck.execution-p2p-check-api=net/admin";
+    let selection = parse_settings(text).select(&[release.interface()]);
+    assert_eq!(
+        selection.releases[0].arguments,
+        [
+            "--healthcheck.execution-p2p-check-api=net/admin",
+            "--log.level=info",
+            "--log.level=warning"
+        ]
+    );
+}
+
+#[test]
+fn container_that_lacks_a_required_flag_is_refused_unless_it_has_an_omission() {
+    let complete = compose_file(&["--paused"]);
+    assert_eq!(untested_names(&complete), "");
+    let partial = complete.replace("--healthcheck.min-peer-count=1", "");
+    assert_eq!(untested_names(&partial), "untested:required-flags");
+    assert!(read_with(&partial, &["--healthcheck.min-peer-count=1"], "").is_ok());
+    assert_eq!(
+        untested_names(&(partial + "    env_file: a")),
+        "untested:env_file"
+    );
+}
+
+#[test]
+fn arguments_must_fit_the_entry_point_of_the_image() {
+    let entry_points = [
+        vec![],
+        vec!["/bin/op-conductor".to_owned()],
+        vec!["/start.sh".to_owned()],
+    ];
+    for (keys, expected) in [
+        ("command: ", [false, true, true]),
+        ("command: op-conductor", [true, false, true]),
+        ("entrypoint: op-conductor", [true, true, true]),
+    ] {
+        let settings = parse_settings(&format!("services:\n  a:\n    {keys} {REQUIRED}"));
+        let fits = entry_points
+            .each_ref()
+            .map(|words| settings.find_command_mismatch(words).is_none());
+        assert_eq!(fits, expected, "{keys}");
+    }
+}
+
+#[test]
+fn setting_that_another_requires_is_supplied_only_if_it_is_accepted() {
     let release = Help::new(&[
         "healthcheck.execution-p2p-min-peer-count",
         "rollup-boost.next-enabled",
     ]);
     let text = "--healthcheck.execution-p2p-min-peer-count=$PEERS --rollup-boost.next-enabled";
-    let settings = read_with(text, &[], &untested_names(text)).unwrap();
+    let names = untested_names(text);
+    assert!(names.ends_with(",untested:rollup-boost.next-healthcheck-url"));
+    let settings = read_with(text, &[], &names).unwrap();
     let selection = settings.select(&[release.interface()]);
     assert_eq!(
         selection.applied[0],
         "--healthcheck.execution-p2p-min-peer-count=1"
     );
-    assert!(selection.warnings[0].contains("next-healthcheck-url"));
 }
 
 #[test]
@@ -557,10 +648,13 @@ fn every_switch_is_read_as_op_conductor_reads_it() {
         ] {
             assert!(read(&text).is_err(), "{text}");
         }
-        let settings = parse_settings(&format!("--{switch} --raft.trailing-logs 1"));
-        assert_eq!(settings.all_settings().count(), 2, "{switch}");
-        let settings = parse_settings(&format!("--raft.trailing-logs 1 --{switch} true"));
-        assert_eq!(settings.all_settings().count(), 2, "{switch}");
+        for text in [
+            format!("--{switch} --raft.trailing-logs 1"),
+            format!("--raft.trailing-logs 1 --{switch} true"),
+        ] {
+            let settings = read_with(&text, &[], &untested_names(&text)).unwrap();
+            assert_eq!(settings.all_settings().count(), 2, "{text}");
+        }
     }
 }
 
@@ -568,7 +662,7 @@ fn every_switch_is_read_as_op_conductor_reads_it() {
 fn compose_file(commands: &[&str]) -> String {
     let mut file = "services:\n".to_owned();
     for (index, command) in commands.iter().enumerate() {
-        file += &format!("  s{index}:\n    command: op-conductor {command}\n");
+        file += &format!("  s{index}:\n    command: op-conductor {REQUIRED} {command}\n");
     }
     file
 }

@@ -22,9 +22,9 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use super::names::{is_port, usual_flag};
-use super::parse::{Omission, OmissionKind, Server, Value};
-use super::precedence::{OptionSettings, have_same_value};
+use super::names::{REQUIRED_FLAGS, is_port, usual_flag};
+use super::parse::{Launch, Omission, OmissionKind, Server, Value};
+use super::precedence::{OptionSettings, boolean, have_same_value};
 use super::release_settings::BOOTSTRAP;
 use super::{ContainerFlags, Settings};
 use crate::gate::interface::{Change, ChangeKind, ChangeName, ChangeStatus};
@@ -84,6 +84,10 @@ pub(super) fn find_untested(
         }
     }
     let servers = Vec::from_iter(settings.configured_servers());
+    for server in &servers {
+        items.extend(find_missing_flags(settings, server));
+        items.extend(find_missing_builder_url(settings, server));
+    }
     if flags.user.is_none() {
         items.extend(find_untested_user(&servers));
     }
@@ -107,6 +111,11 @@ fn describe_omission(omission: &Omission) -> Untested {
             "script".to_owned(),
             "the script has commands that gate does not run, and that may change the settings"
                 .to_owned(),
+            USE_LIST,
+        ),
+        OmissionKind::Start => (
+            "start".to_owned(),
+            "this command may start op-conductor, and gate tests none of its flags".to_owned(),
             USE_LIST,
         ),
         OmissionKind::Arguments(Some(variable)) => (
@@ -191,6 +200,46 @@ fn find_difference(
         ),
         remedy: format!("Run gate once for each value, with --conductor-flag=--{flag}=VALUE"),
     })
+}
+
+/// Describes the required flags that a container lacks, and that the gate would supply. Only the image
+/// can still set them.
+fn find_missing_flags(settings: &Settings, server: &Server) -> Option<Untested> {
+    if server.launch == Launch::List || server.has_omissions {
+        return None;
+    }
+    let mut missing = REQUIRED_FLAGS.to_vec();
+    missing.retain(|flag| server.find(flag).is_none() && settings.find_verbatim(flag).is_none());
+    if missing.is_empty() {
+        return None;
+    }
+    let flags = missing.join(", --");
+    Some(Untested::new(
+        "required-flags",
+        server.line,
+        format!("op-conductor exits without --{flags}, which the container does not set"),
+        "Add each flag to the file, or accept this item if the image sets it",
+    ))
+}
+
+/// Describes a server that would start only because the gate gives it the URL of rollup-boost.
+fn find_missing_builder_url(settings: &Settings, server: &Server) -> Option<Untested> {
+    const SWITCH: &str = "rollup-boost.next-enabled";
+    const URL_FLAG: &str = "rollup-boost.next-healthcheck-url";
+    let switch = server.find(SWITCH)?;
+    let has_url = settings.find_verbatim(URL_FLAG).is_some()
+        || server
+            .find(URL_FLAG)
+            .is_some_and(|url| url.value.literal() != Some(""));
+    if boolean(switch) != Some(true) || has_url {
+        return None;
+    }
+    Some(Untested::new(
+        URL_FLAG,
+        switch.line,
+        format!("with --{SWITCH}, op-conductor exits without --{URL_FLAG}"),
+        "Add that flag to the file",
+    ))
 }
 
 fn find_untested_user(servers: &[&Server]) -> Option<Untested> {

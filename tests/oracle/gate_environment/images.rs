@@ -176,6 +176,7 @@ fn security_context_of_the_settings_is_applied() {
         &image.name,
         "--conductor-settings",
         pod.to_str().unwrap(),
+        "--accept=untested:required-flags",
     ];
     let target = run_target(&args, 1);
     assert!(

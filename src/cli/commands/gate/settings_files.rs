@@ -4,6 +4,7 @@
 use std::path::Path;
 
 use anyhow::anyhow;
+use encoding_rs::Encoding;
 use serde_json::Value;
 
 use crate::cli::failure::{Failure, Message};
@@ -31,9 +32,9 @@ const REQUIRED_FIELDS: [&str; 10] = [
 const ROLLUP_CONFIG_HINT: &str =
     "pass the chain's rollup.json, or the result of op-node's optimism_rollupConfig";
 
-/// Returns the text of a settings file.
+/// Returns the text of a settings file. A byte order mark stays, because it breaks a script.
 pub(super) fn read_settings(path: &Path) -> Result<String, Failure> {
-    read_text(path).map_err(|error| Failure::new(error).context("--conductor-settings"))
+    read_marked_text(path).map_err(|error| Failure::new(error).context("--conductor-settings"))
 }
 
 /// Returns the failure for a settings file that cannot be tested, with the ways forward.
@@ -64,9 +65,11 @@ pub(super) fn describe_refusal(error: &SettingsError) -> Failure {
 
 /// Returns the content of a rollup configuration, in the encoding that op-conductor reads.
 pub(super) fn read_rollup_config(path: &Path) -> Result<Vec<u8>, Failure> {
-    let text = read_text(path).map_err(|error| Failure::new(error).context("--rollup-config"))?;
+    let text =
+        read_marked_text(path).map_err(|error| Failure::new(error).context("--rollup-config"))?;
+    let text = text.trim_start_matches('\u{feff}');
     let parsed =
-        check_json_size(text.as_bytes()).and_then(|()| serde_json::from_str::<Value>(&text));
+        check_json_size(text.as_bytes()).and_then(|()| serde_json::from_str::<Value>(text));
     let (problem, hint) = match parsed {
         Ok(response) if response["result"]["genesis"].is_object() => (
             "found a JSON-RPC response".to_owned(),
@@ -76,7 +79,7 @@ pub(super) fn read_rollup_config(path: &Path) -> Result<Vec<u8>, Failure> {
             .iter()
             .find(|field| config.pointer(field).is_none())
         {
-            None => return Ok(text.into_bytes()),
+            None => return Ok(text.into()),
             Some(field) => (format!("found JSON without {field}"), ROLLUP_CONFIG_HINT),
         },
         Err(error) => (format!("found no JSON: {error}"), ROLLUP_CONFIG_HINT),
@@ -89,7 +92,8 @@ pub(super) fn read_rollup_config(path: &Path) -> Result<Vec<u8>, Failure> {
 }
 
 /// Reads a text file that must not be empty. A failed `<(helm template ...)` leaves an empty one.
-fn read_text(path: &Path) -> anyhow::Result<String> {
+/// The text begins with a byte order mark if the file does.
+fn read_marked_text(path: &Path) -> anyhow::Result<String> {
     let bytes = read_input(path, MAX_FILE_LEN)?;
     let text = decode_text(&bytes).map_err(|error| anyhow!("{}: {error}", path.display()))?;
     if text.trim().is_empty() {
@@ -97,6 +101,9 @@ fn read_text(path: &Path) -> anyhow::Result<String> {
             "{}: the file is empty; check the command that wrote it",
             path.display()
         ));
+    }
+    if Encoding::for_bom(&bytes).is_some() {
+        return Ok(format!("\u{feff}{text}"));
     }
     Ok(text.into_owned())
 }

@@ -5,7 +5,7 @@
 
 use super::error::FileError;
 use super::{Omission, OmissionKind, Setting, Value, Word, placeholder};
-use crate::gate::settings::names::{is_switch, takes_value};
+use crate::gate::settings::names::{is_in_known_group, is_switch, takes_value};
 
 /// Returns the flags in `arguments`. Each argument that the file does not contain is added to
 /// `omissions`.
@@ -55,6 +55,12 @@ pub(super) fn read_flags(
 /// Returns whether `argument` begins with one or two dashes and a letter.
 pub(super) fn starts_like_flag(argument: &str) -> bool {
     strip_dashes(argument).is_some_and(|name| name.starts_with(|c: char| c.is_ascii_alphabetic()))
+}
+
+/// Returns whether `argument` begins like one of op-conductor's flags, which others may have too.
+pub(super) fn starts_like_conductor_flag(argument: &str) -> bool {
+    let flag = argument.split('=').next().unwrap_or(argument);
+    starts_like_flag(flag) && is_in_known_group(flag)
 }
 
 /// Returns the name of a flag with two dashes, or `None` if `flag` is not just the name of one.

@@ -59,6 +59,9 @@ pub(super) fn read_service(name: &Node<'_>, service: &Node<'_>) -> Result<Contai
         line: name.line,
         image,
         command,
+        // Unlike Kubernetes, Compose removes the image's entry point if this one is empty.
+        replaces_entry_point: service.get("entrypoint").is_some(),
+        fault: None,
         invocation,
         security: Security {
             user: read_value(service, "user")?,

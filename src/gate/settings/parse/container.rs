@@ -7,10 +7,11 @@ use super::arguments::starts_like_flag;
 use super::error::FileError;
 use super::list::{read_script, split_script, starts_conductor};
 use super::{
-    Invocation, Omission, OmissionKind, ParsedFile, Security, Value, Word, is_conductor_program,
-    last_path_element,
+    Invocation, Launch, Omission, OmissionKind, ParsedFile, Security, Value, Word,
+    is_conductor_program, is_conductor_variable, last_path_element,
 };
-use crate::gate::settings::names::{SERVER_ID_FLAG, variable_for_flag};
+use crate::gate::settings::names::{SERVER_ID_FLAG, is_unique_to_conductor, variable_for_flag};
+use crate::host::SIMILARLY_NAMED_PROGRAMS;
 
 const SHELLS: [&str; 5] = ["sh", "ash", "bash", "dash", "zsh"];
 
@@ -23,6 +24,10 @@ pub(super) struct Container {
     pub image: String,
     /// The entry point and the arguments, as far as the file replaces those of the image.
     pub command: Vec<Word>,
+    /// Whether `command` replaces the image's entry point, instead of following it.
+    pub replaces_entry_point: bool,
+    /// The reason why the container cannot start, which matters only if it runs op-conductor.
+    pub fault: Option<FileError>,
     /// The container's environment and omissions, without arguments.
     pub invocation: Invocation,
     pub security: Security,
@@ -34,8 +39,8 @@ enum Start<'a> {
     Image(&'a [Word]),
     /// The command names op-conductor, and gives it these arguments.
     Conductor(&'a [Word]),
-    /// A shell runs this script.
-    Script(&'a Word),
+    /// A shell runs this script, with these positional parameters.
+    Script(&'a Word, &'a [Word]),
     /// The command names another program, and gives it these arguments.
     Other(&'a Word, &'a [Word]),
 }
@@ -44,11 +49,11 @@ enum Start<'a> {
 pub(super) fn read_containers(containers: Vec<Container>) -> Result<ParsedFile, FileError> {
     let count = containers.len();
     let mut file = ParsedFile::default();
-    let mut server_ids = BTreeSet::new();
+    let mut server_variables = BTreeSet::new();
     let mut others = Vec::new();
     for container in containers {
         if count == 1 || container.runs_conductor()? {
-            server_ids.extend(container.server_id_variable());
+            server_variables.extend(container.conductor_variables());
             container.add_to(&mut file)?;
         } else {
             others.push(container);
@@ -61,7 +66,7 @@ pub(super) fn read_containers(containers: Vec<Container>) -> Result<ParsedFile, 
         return Err(FileError::NoConductor { count });
     }
     for container in others {
-        if container.has_unknown_program() || container.has_own_server_id(&server_ids) {
+        if container.has_unknown_program() || container.resembles_server(&server_variables) {
             file.omissions.push(Omission {
                 kind: OmissionKind::Container(container.name),
                 line: container.line,
@@ -85,10 +90,10 @@ impl Container {
         Ok(match self.start() {
             Start::Conductor(_) => true,
             // A fault in the script of another program is no reason to refuse the file.
-            Start::Script(script) if script.text.contains("op-conductor") => {
+            Start::Script(script, _) if script.text.contains("op-conductor") => {
                 split_script(script)?.iter().any(starts_conductor)
             }
-            Start::Image(_) | Start::Script(_) | Start::Other(..) => false,
+            Start::Image(_) | Start::Script(..) | Start::Other(..) => false,
         })
     }
 
@@ -97,24 +102,34 @@ impl Container {
         match self.start() {
             Start::Image(_) => is_external(self.image_name()),
             Start::Other(program, _) => is_external(last_path_element(&program.text)),
-            Start::Conductor(_) | Start::Script(_) => false,
+            Start::Conductor(_) | Start::Script(..) => false,
         }
     }
 
-    fn server_id_variable(&self) -> Option<String> {
-        let environment = &self.invocation.environment;
-        let id = environment.get(&variable_for_flag(SERVER_ID_FLAG))?;
-        Some(id.text.clone())
+    /// Returns the name and the value of each variable that only op-conductor has a use for.
+    fn conductor_variables(&self) -> impl Iterator<Item = (String, String)> {
+        let variables = self.invocation.environment.iter();
+        variables
+            .filter(|(name, _)| is_conductor_variable(name) && is_unique_to_conductor(name))
+            .map(|(name, value)| (name.clone(), value.text.clone()))
     }
 
-    /// Returns whether the container has a server id that is not one of the `known_ids`, as a canary
-    /// with a fork's image does. Another program that shares an environment file has a known one.
-    fn has_own_server_id(&self, known_ids: &BTreeSet<String>) -> bool {
-        let flag = format!("-{SERVER_ID_FLAG}");
-        self.command.iter().any(|word| word.text.contains(&flag))
-            || self
-                .server_id_variable()
-                .is_some_and(|id| is_external(&id) || !known_ids.contains(&id))
+    /// Returns whether the container has settings of its own, as a canary with a fork's image does.
+    /// Another program that shares an environment file has only the `server_variables`.
+    fn resembles_server(&self, server_variables: &BTreeSet<(String, String)>) -> bool {
+        let has_flag = self
+            .command
+            .iter()
+            .flat_map(|word| word.text.split_whitespace())
+            .any(|word| starts_like_flag(word) && is_unique_to_conductor(word));
+        let id_variable = variable_for_flag(SERVER_ID_FLAG);
+        let has_variable = self.conductor_variables().any(|variable| {
+            let (name, value) = &variable;
+            !server_variables.contains(&variable) || (*name == id_variable && is_external(value))
+        });
+        let image = self.image_name();
+        let may_be_fork = image.contains("conductor") && !SIMILARLY_NAMED_PROGRAMS.contains(&image);
+        has_flag || has_variable || (may_be_fork && !self.invocation.omissions.is_empty())
     }
 
     fn start(&self) -> Start<'_> {
@@ -126,27 +141,52 @@ impl Container {
         } else if is_conductor_program(&program.text) {
             Start::Conductor(arguments)
         } else if SHELLS.contains(&last_path_element(&program.text))
-            && let Some(script) = find_script(arguments)
+            && let Some((script, parameters)) = find_script(arguments)
         {
-            Start::Script(script)
+            Start::Script(script, parameters)
         } else {
             Start::Other(program, arguments)
         }
     }
 
+    /// Returns what the command expects of the image's entry point.
+    fn launch(&self) -> Result<Launch, FileError> {
+        match self.start() {
+            Start::Image([flag, ..]) if self.replaces_entry_point => {
+                Err(FileError::FlagAsProgram { line: flag.line })
+            }
+            Start::Image([_, ..]) => Ok(Launch::FlagsAsArguments),
+            Start::Conductor(_) | Start::Script(..) if !self.replaces_entry_point => {
+                Ok(Launch::ProgramAsArgument)
+            }
+            _ => Ok(Launch::Other),
+        }
+    }
+
     fn add_to(mut self, file: &mut ParsedFile) -> Result<(), FileError> {
+        if let Some(fault) = self.fault {
+            return Err(fault);
+        }
+        let launch = self.launch()?;
         let mut invocation = std::mem::take(&mut self.invocation);
         match self.start() {
             Start::Image(arguments) | Start::Conductor(arguments) => {
                 invocation.arguments = arguments.to_vec();
             }
-            Start::Script(script) => invocation = read_script(&split_script(script)?, invocation)?,
+            Start::Script(script, parameters) => {
+                if let Some(flag) = parameters.iter().find(|word| starts_like_flag(&word.text))
+                    && !uses_parameters(&script.text)
+                {
+                    return Err(FileError::FlagAfterScript { line: flag.line });
+                }
+                invocation = read_script(&split_script(script)?, invocation)?;
+            }
             Start::Other(program, arguments) => {
                 invocation.omit(OmissionKind::EntryPoint, program.line);
                 invocation.arguments = forwarded_arguments(arguments).to_vec();
             }
         }
-        file.add_server(self.line, invocation, self.security)
+        file.add_server(self.line, invocation, self.security, launch)
     }
 }
 
@@ -154,13 +194,22 @@ fn is_external(name: &str) -> bool {
     Value::from_text(name) == Value::External
 }
 
-/// Returns the script in the `arguments` of a shell, if they have the option `-c`.
-fn find_script(arguments: &[Word]) -> Option<&Word> {
+/// Returns whether `script` refers to a positional parameter, as `$1` and `"$@"` do.
+fn uses_parameters(script: &str) -> bool {
+    script.split('$').skip(1).any(|expansion| {
+        let name = expansion.trim_start_matches('{');
+        name.starts_with(|c: char| c.is_ascii_digit() || c == '@' || c == '*')
+    })
+}
+
+/// Returns the script in the `arguments` of a shell and the words after it, if they have the option
+/// `-c`.
+fn find_script(arguments: &[Word]) -> Option<(&Word, &[Word])> {
     let mut has_script = false;
     let mut words = arguments.iter();
     while let Some(word) = words.next() {
         let Some(letters) = word.text.strip_prefix('-') else {
-            return has_script.then_some(word);
+            return has_script.then_some((word, words.as_slice()));
         };
         if !letters.starts_with('-') {
             has_script |= letters.contains('c');

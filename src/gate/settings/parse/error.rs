@@ -33,6 +33,30 @@ pub(crate) enum FileError {
          the comment to a line of its own"
     )]
     CommentAfterValue { line: usize },
+    #[error(
+        "line {line}: Docker keeps the blanks after a value as part of that value; remove them"
+    )]
+    BlankAfterValue { line: usize },
+    #[error(
+        "the script has Windows line ends, a byte order mark or the encoding UTF-16, so Linux \
+         cannot execute it as it is written. Convert it, for example with `dos2unix`"
+    )]
+    ScriptEncoding,
+    #[error(
+        "line {line}: op-conductor does not get this flag, because `sh -c` runs only the first \
+         word after it. Put the whole command into that word"
+    )]
+    FlagAfterScript { line: usize },
+    #[error(
+        "line {line}: the container cannot start, because this flag takes the place of its \
+         program. Put op-conductor before the flag"
+    )]
+    FlagAsProgram { line: usize },
+    #[error(
+        "line {line}: the container cannot start, because the ConfigMap or Secret in the file \
+         lacks this key. Correct the key, or make the reference optional"
+    )]
+    MissingKey { line: usize },
     #[error("line {line}: a list describes one op-conductor, and a second one begins here")]
     SeveralServers { line: usize },
     #[error(
@@ -57,6 +81,25 @@ pub(crate) enum FileError {
         "line {line}: op-conductor cannot parse the value of {name}; its --help shows the type"
     )]
     InvalidValue { line: usize, name: String },
+    #[error(
+        "line {line}: Kubernetes sets {name} to the URL of a Service with that name, and \
+         op-conductor exits on it. Set `enableServiceLinks: false` in the pod, or rename the Service"
+    )]
+    ServiceLink { line: usize, name: String },
+    #[error("line {line}: op-conductor exits if {name} is empty")]
+    EmptyValue { line: usize, name: String },
+    #[error("line {line}: op-conductor exits if {name} is greater than 65535")]
+    PortRange { line: usize, name: String },
+    #[error(
+        "line {line}: op-conductor exits, because --{first} and --{second} are both {port}. Give \
+         each a port of its own"
+    )]
+    PortConflict {
+        line: usize,
+        first: &'static str,
+        second: &'static str,
+        port: u64,
+    },
     #[error("the file has no container; add the workload or the service that runs op-conductor")]
     NoContainer,
     #[error(

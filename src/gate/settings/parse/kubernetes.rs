@@ -1,8 +1,8 @@
 //! Reads the containers of rendered Kubernetes objects, and resolves their environments as the kubelet
 //! does. (pkg/kubelet/kubelet_pods.go `makeEnvironmentVariables`)
 //!
-//! The variables that the kubelet adds for services, and those that an admission webhook adds, are not
-//! in the objects of a chart. The objects of running pods have the latter.
+//! The variables that an admission webhook adds are not in the objects of a chart, but in those of
+//! running pods. Of the variables for services, only those of the file's own Services are known.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use super::{
     Environment, Invocation, OmissionKind, ParsedFile, Security, Value, Word, is_identifier,
     placeholder,
 };
-use crate::gate::settings::names::VARIABLE_PREFIX;
+use crate::gate::settings::names::{VARIABLE_PREFIX, is_port};
 
 /// The maximum number of bytes that references may copy. Each can double the length of a value.
 const MAX_COPIED_LEN: usize = 16 << 20;
@@ -72,6 +72,7 @@ pub(super) fn read_env_list(items: &[Node<'_>]) -> Result<Environment, FileError
         sources: &Sources::new(),
         namespace: None,
         copied_len: 0,
+        missing_key_line: None,
     };
     resolver.add_env(items, &mut environment)?;
     Ok(environment)
@@ -92,7 +93,9 @@ pub(super) fn read_objects(documents: &[Node<'_>]) -> Result<ParsedFile, FileErr
         sources: &read_sources(&objects)?,
         namespace: None,
         copied_len: 0,
+        missing_key_line: None,
     };
+    let links = read_service_links(&objects);
     let mut containers = Vec::new();
     for object in objects {
         resolver.namespace = text_at(object, &["metadata", "namespace"]);
@@ -103,7 +106,7 @@ pub(super) fn read_objects(documents: &[Node<'_>]) -> Result<ParsedFile, FileErr
                 .iter()
                 .filter(|container| text_at(container, &["restartPolicy"]) == Some("Always"));
             for container in sidecars.chain(pod.items_of("containers")?) {
-                containers.push(resolver.read_container(pod, container)?);
+                containers.push(resolver.read_container(pod, container, &links)?);
             }
         }
     }
@@ -112,6 +115,10 @@ pub(super) fn read_objects(documents: &[Node<'_>]) -> Result<ParsedFile, FileErr
 
 fn text_at<'a>(node: &'a Node<'_>, keys: &[&str]) -> Option<&'a str> {
     node.get_path(keys)?.text()
+}
+
+fn is_yaml_false(text: &str) -> bool {
+    ["false", "no", "n", "off"].contains(&text.to_ascii_lowercase().as_str())
 }
 
 /// The data of each ConfigMap and Secret, by its kind and its name, and then by its namespace.
@@ -144,6 +151,29 @@ fn read_sources<'a>(objects: &[&'a Node<'_>]) -> Result<Sources<'a>, FileError> 
     Ok(sources)
 }
 
+/// The lines of the Services that set one of op-conductor's variables, by that variable and then by
+/// the Service's namespace.
+type ServiceLinks<'a> = BTreeMap<String, BTreeMap<Option<&'a str>, usize>>;
+
+/// Returns the Services whose variable `NAME_PORT` is one of op-conductor's ports. Only a Service with
+/// a cluster IP has variables. (pkg/kubelet/envvars/envvars.go `FromServices`)
+fn read_service_links<'a>(objects: &[&'a Node<'_>]) -> ServiceLinks<'a> {
+    let mut links = ServiceLinks::new();
+    for object in objects {
+        let has_cluster_ip = text_at(object, &["kind"]) == Some("Service")
+            && text_at(object, &["spec", "clusterIP"]) != Some("None")
+            && text_at(object, &["spec", "type"]) != Some("ExternalName");
+        let name = text_at(object, &["metadata", "name"]).unwrap_or_default();
+        let variable = format!("{}_PORT", name.to_ascii_uppercase().replace('-', "_"));
+        if has_cluster_ip && variable.starts_with(VARIABLE_PREFIX) && is_port(&variable) {
+            let namespace = text_at(object, &["metadata", "namespace"]);
+            let by_namespace = links.entry(variable).or_default();
+            by_namespace.insert(namespace, object.line);
+        }
+    }
+    links
+}
+
 /// Decodes a value of a Secret. One that is not base64 has been encrypted or masked.
 fn decode_secret(encoded: &str, line: usize) -> Word {
     match STANDARD.decode(encoded.replace('\n', "")) {
@@ -158,6 +188,8 @@ struct Resolver<'a> {
     /// The namespace of the current pod, if its object names one.
     namespace: Option<&'a str>,
     copied_len: usize,
+    /// The line of the current container's first required key that its object lacks.
+    missing_key_line: Option<usize>,
 }
 
 impl<'a> Resolver<'a> {
@@ -165,8 +197,17 @@ impl<'a> Resolver<'a> {
         &mut self,
         pod: &Node<'_>,
         container: &'a Node<'_>,
+        links: &ServiceLinks<'a>,
     ) -> Result<Container, FileError> {
         let mut invocation = Invocation::default();
+        if !text_at(pod, &["enableServiceLinks"]).is_some_and(is_yaml_false) {
+            for (variable, by_namespace) in links {
+                if let Some(&line) = self.find_in_namespace(by_namespace) {
+                    let url = Word::new("tcp://CLUSTER_IP:PORT", line);
+                    invocation.environment.insert(variable.clone(), url);
+                }
+            }
+        }
         for source in container.items_of("envFrom")? {
             self.add_env_from(source, &mut invocation)?;
         }
@@ -184,6 +225,11 @@ impl<'a> Resolver<'a> {
             line: container.line,
             image: image.to_owned(),
             command,
+            replaces_entry_point: !container.items_of("command")?.is_empty(),
+            fault: self
+                .missing_key_line
+                .take()
+                .map(|line| FileError::MissingKey { line }),
             invocation,
             security: read_security(pod, container),
         })
@@ -192,8 +238,16 @@ impl<'a> Resolver<'a> {
     /// Returns the data of the object that `reference` names, if the file has it.
     fn find_source(&self, kind: &'a str, reference: &'a Node<'_>) -> Option<&'a Environment> {
         let by_namespace = self.sources.get(&(kind, text_at(reference, &["name"])?))?;
-        if let Some(data) = by_namespace.get(&self.namespace) {
-            return Some(data);
+        self.find_in_namespace(by_namespace)
+    }
+
+    /// Returns the one of several objects with the same name that the current pod sees.
+    fn find_in_namespace<'m, T>(
+        &self,
+        by_namespace: &'m BTreeMap<Option<&'a str>, T>,
+    ) -> Option<&'m T> {
+        if let Some(object) = by_namespace.get(&self.namespace) {
+            return Some(object);
         }
         // An object without a namespace is created in the one that kubectl or Helm is given.
         match self.namespace {
@@ -269,6 +323,7 @@ impl<'a> Resolver<'a> {
                 if text_at(reference, &["optional"]) == Some("true") {
                     return Ok(None);
                 }
+                self.missing_key_line.get_or_insert(line);
             }
         }
         Ok(Some(Word::external(line)))

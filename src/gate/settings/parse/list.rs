@@ -9,21 +9,21 @@
 
 use std::collections::BTreeSet;
 
-use super::arguments::starts_like_flag;
+use super::arguments::{starts_like_conductor_flag, starts_like_flag};
 use super::error::FileError;
 use super::shell::{Command, Syntax, split_assignment, split_commands};
 use super::{
-    Environment, Invocation, OmissionKind, ParsedFile, Word, is_conductor_program,
+    Environment, Invocation, Omission, OmissionKind, ParsedFile, Word, is_conductor_program,
     is_conductor_variable, is_identifier,
 };
 use crate::gate::settings::names::{SERVER_ID_FLAG, variable_for_flag};
 
-/// The beginnings of flags that no other program of a sequencer has.
-const OWN_FLAG_PREFIXES: [&str; 3] = ["--raft.", "--healthcheck.", "--consensus."];
+/// The flags with which op-conductor only prints a text, and exits.
+const PRINTING_FLAGS: [&str; 4] = ["--help", "-h", "--version", "-v"];
 
 /// Reads a file in the syntax of a shell.
 pub(super) fn read_file(text: &str) -> Result<ParsedFile, FileError> {
-    let syntax = if text.starts_with("#!") {
+    let syntax = if is_script(text) {
         Syntax::Script
     } else {
         Syntax::List
@@ -42,6 +42,16 @@ pub(super) fn read_file(text: &str) -> Result<ParsedFile, FileError> {
         other_lines,
         ..file
     })
+}
+
+/// Returns whether a shell runs `text`. Without `#!`, a command that starts op-conductor shows that,
+/// unless flags stand in lines of their own.
+fn is_script(text: &str) -> bool {
+    let commands = split_commands(text, Syntax::Script).unwrap_or_default();
+    let has_flag_line = commands
+        .iter()
+        .any(|command| starts_like_flag(&command.words[0].text));
+    text.starts_with("#!") || (commands.iter().any(starts_conductor) && !has_flag_line)
 }
 
 /// Returns the commands of the script that a container passes to `sh -c`. All words get the script's
@@ -91,7 +101,8 @@ fn conductor_arguments(words: &[Word]) -> Option<&[Word]> {
         _ => words,
     };
     let (program, arguments) = words.split_first()?;
-    is_conductor_program(&program.text).then_some(arguments)
+    let only_prints = matches!(arguments, [flag] if PRINTING_FLAGS.contains(&flag.text.as_str()));
+    (is_conductor_program(&program.text) && !only_prints).then_some(arguments)
 }
 
 /// Whether op-conductor gets the value of an assignment.
@@ -110,10 +121,12 @@ struct Reader {
     /// The variables that a script has assigned, but not exported.
     unexported: Environment,
     has_start: bool,
+    /// Whether the start may not run, so that a later one is an alternative, and no second server.
+    is_start_conditional: bool,
     /// Whether a line that begins with a flag belongs to op-conductor's arguments.
     takes_flag_lines: bool,
-    /// The line of the first command that is not part of the list.
-    first_other_line: Option<usize>,
+    /// The lines of the commands that are not part of the list.
+    other_command_lines: Vec<usize>,
     /// The lines that have a word, and those of them that have a part of a setting.
     lines: BTreeSet<usize>,
     setting_lines: BTreeSet<usize>,
@@ -126,8 +139,9 @@ impl Reader {
             invocation,
             unexported: Environment::new(),
             has_start: false,
+            is_start_conditional: false,
             takes_flag_lines: syntax == Syntax::List,
-            first_other_line: None,
+            other_command_lines: Vec::new(),
             lines: BTreeSet::new(),
             setting_lines: BTreeSet::new(),
         }
@@ -138,18 +152,25 @@ impl Reader {
             self.lines
                 .extend(command.words.iter().map(|word| word.line));
             if !self.read_command(command)? {
-                self.first_other_line.get_or_insert(command.words[0].line);
+                self.other_command_lines.push(command.words[0].line);
             }
+        }
+        if let Some(&line) = self.other_command_lines.first() {
+            self.invocation.omit(OmissionKind::Script, line);
+        }
+        if !self.has_start {
+            // A wrapper such as `gosu`, or a program of another name, is usually the last command.
+            if let Some(&line) = self.other_command_lines.last() {
+                self.invocation.omit(OmissionKind::Start, line);
+            }
+            let variables = self.invocation.environment.iter().chain(&self.unexported);
+            let omissions = find_flags_in_variables(variables);
+            self.invocation.omissions.extend(omissions);
         }
         // A command such as `set -a` may export these variables.
         for (name, value) in std::mem::take(&mut self.unexported) {
             let environment = &mut self.invocation.environment;
             environment.insert(name, Word::external(value.line));
-        }
-        if let Some(line) = self.first_other_line {
-            self.invocation.omit(OmissionKind::Script, line);
-        } else if !self.has_start {
-            self.omit_flags_in_variables();
         }
         Ok(())
     }
@@ -161,10 +182,15 @@ impl Reader {
         let (assignments, words) = split_prefix(&command.words);
 
         if let Some(arguments) = conductor_arguments(words) {
+            if self.is_start_conditional {
+                self.invocation.omit(OmissionKind::Start, line);
+                return Ok(false);
+            }
             if self.has_start {
                 return Err(FileError::SeveralServers { line });
             }
             self.has_start = true;
+            self.is_start_conditional = command.is_conditional;
             // A shell ends a command at the first line without a backslash.
             self.takes_flag_lines &= !command.is_continued;
             self.assign_all(assignments, Effect::Certain)?;
@@ -297,20 +323,25 @@ impl Reader {
             .extend(words.iter().map(|word| word.line));
         self.invocation.arguments.extend_from_slice(words);
     }
+}
 
-    /// Reports each variable with op-conductor's flags. An environment file has such a variable if
-    /// its unit starts `op-conductor $FLAGS`.
-    fn omit_flags_in_variables(&mut self) {
-        let mut found = Vec::new();
-        for (name, Word { text, line }) in &self.invocation.environment {
-            let has_own_flag = OWN_FLAG_PREFIXES.iter().any(|own| text.contains(own));
-            let has_flag = text.split_whitespace().any(starts_like_flag);
-            if has_own_flag || (has_flag && name.contains("CONDUCTOR")) {
-                found.push((OmissionKind::FlagsInVariable(name.clone()), *line));
-            }
-        }
-        for (kind, line) in found {
-            self.invocation.omit(kind, line);
+/// Returns an omission for each variable with flags that may be op-conductor's. An environment file
+/// has such a variable if its unit starts `op-conductor $FLAGS`.
+pub(super) fn find_flags_in_variables<'a>(
+    variables: impl IntoIterator<Item = (&'a String, &'a Word)>,
+) -> Vec<Omission> {
+    let mut omissions = Vec::new();
+    for (name, Word { text, line }) in variables {
+        let mut words = text.split(|c: char| c.is_whitespace() || "\"',".contains(c));
+        let has_flag = if name.contains("CONDUCTOR") {
+            words.any(starts_like_flag)
+        } else {
+            words.any(starts_like_conductor_flag)
+        };
+        if has_flag {
+            let kind = OmissionKind::FlagsInVariable(name.clone());
+            omissions.push(Omission { kind, line: *line });
         }
     }
+    omissions
 }

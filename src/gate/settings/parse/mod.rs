@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 
 pub(crate) use self::error::FileError;
 use self::yaml::{Content, Node};
-use super::names::{OWN_VARIABLE_PREFIX, VARIABLE_PREFIX, is_service_variable};
+use super::names::{OWN_VARIABLE_PREFIX, VARIABLE_PREFIX, is_service_variable, option_name};
 
 /// A flag or an environment variable of op-conductor.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -76,6 +76,8 @@ pub(super) struct Omission {
 pub(super) enum OmissionKind {
     /// The commands of a script, apart from assignments and the start of op-conductor.
     Script,
+    /// A command that may start op-conductor, and whose arguments are not read.
+    Start,
     /// Whole arguments come from elsewhere. The field names their variable, if there is one.
     Arguments(Option<String>),
     /// This variable holds flags of op-conductor, and the file has no command that could pass them.
@@ -100,6 +102,20 @@ pub(super) struct Security {
     pub requires_non_root: bool,
 }
 
+/// What a file says about the container of a server.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Launch {
+    /// The file is a list, which has no container and may be partial.
+    #[default]
+    List,
+    /// The image's entry point gets flags, so it must lead to op-conductor.
+    FlagsAsArguments,
+    /// The image's entry point gets a program, so it must not be op-conductor itself.
+    ProgramAsArgument,
+    /// The container replaces the image's entry point, or has no arguments of a known kind.
+    Other,
+}
+
 /// One op-conductor, or one template for several.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Server {
@@ -108,6 +124,18 @@ pub(super) struct Server {
     /// option, the last one therefore takes effect. (urfave/cli v2)
     pub settings: Vec<Setting>,
     pub security: Security,
+    pub launch: Launch,
+    /// Whether a part that the file does not contain may add settings.
+    pub has_omissions: bool,
+}
+
+impl Server {
+    /// Returns the setting that takes effect for the option of `flag`.
+    pub(super) fn find(&self, flag: &str) -> Option<&Setting> {
+        let option = option_name(flag);
+        let mut settings = self.settings.iter();
+        settings.rfind(|setting| option_name(&setting.name) == option)
+    }
 }
 
 /// The content of a settings file.
@@ -162,25 +190,28 @@ impl ParsedFile {
         line: usize,
         mut invocation: Invocation,
         security: Security,
+        launch: Launch,
     ) -> Result<(), FileError> {
         let mut settings = read_variables(&invocation.environment);
         settings.extend(arguments::read_flags(
             &invocation.arguments,
             &mut invocation.omissions,
         )?);
-        self.omissions.append(&mut invocation.omissions);
         self.servers.push(Server {
             line,
             settings,
             security,
+            launch,
+            has_omissions: !invocation.omissions.is_empty(),
         });
+        self.omissions.append(&mut invocation.omissions);
         Ok(())
     }
 
     /// Returns the content of a list, which describes one op-conductor and no container.
     fn from_list(invocation: Invocation) -> Result<ParsedFile, FileError> {
         let mut file = ParsedFile::default();
-        file.add_server(1, invocation, Security::default())?;
+        file.add_server(1, invocation, Security::default(), Launch::List)?;
         Ok(file)
     }
 }
@@ -208,7 +239,7 @@ fn is_conductor_variable(name: &str) -> bool {
 }
 
 /// Returns whether the last element of a program's path is exactly op-conductor's name.
-fn is_conductor_program(path: &str) -> bool {
+pub(super) fn is_conductor_program(path: &str) -> bool {
     last_path_element(path) == "op-conductor"
 }
 
@@ -224,8 +255,9 @@ fn is_identifier_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || c == '_'
 }
 
-/// Parses a settings file.
+/// Parses a settings file. `text` begins with a byte order mark if the file does.
 pub(super) fn parse(text: &str) -> Result<ParsedFile, FileError> {
+    let has_windows_encoding = text.starts_with('\u{feff}') || text.contains("\r\n");
     let text = text
         .trim_start_matches('\u{feff}')
         .replace("\r\n", "\n")
@@ -236,6 +268,8 @@ pub(super) fn parse(text: &str) -> Result<ParsedFile, FileError> {
         Err(FileError::UnknownForm)
     } else if is_yaml(&text) {
         parse_yaml(&text)
+    } else if has_windows_encoding && text.starts_with("#!") {
+        Err(FileError::ScriptEncoding)
     } else {
         list::read_file(&text)
     }
@@ -249,10 +283,14 @@ fn parse_yaml(text: &str) -> Result<ParsedFile, FileError> {
     }
     match &documents[..] {
         [document] if compose::is_project(document) => compose::read_project(document),
-        [document] => ParsedFile::from_list(Invocation {
-            environment: read_yaml_list(document)?,
-            ..Invocation::default()
-        }),
+        [document] => {
+            let environment = read_yaml_list(document)?;
+            ParsedFile::from_list(Invocation {
+                omissions: list::find_flags_in_variables(&environment),
+                environment,
+                arguments: Vec::new(),
+            })
+        }
         _ => Err(FileError::UnknownForm),
     }
 }
@@ -283,8 +321,8 @@ fn read_yaml_list(document: &Node<'_>) -> Result<Environment, FileError> {
             return Err(FileError::UnknownForm);
         }
         let word = match &value.content {
-            Content::Text(text) if !text.contains('$') => Word::new(text.as_ref(), key.line),
-            Content::Text(_) | Content::Null => Word::external(key.line),
+            Content::Text(text) => Word::new(text.replace('$', &placeholder::new("")), key.line),
+            Content::Null => Word::external(key.line),
             Content::List(_) | Content::Map(_) => return Err(FileError::UnknownForm),
         };
         environment.insert(name.to_owned(), word);

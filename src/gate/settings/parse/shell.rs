@@ -6,7 +6,10 @@
 //! `case` may not be.
 
 use super::error::FileError;
-use super::{Word, is_identifier, is_identifier_char, placeholder};
+use super::{
+    Word, is_conductor_program, is_conductor_variable, is_identifier, is_identifier_char,
+    placeholder,
+};
 
 /// The maximum number of words in a text.
 const MAX_WORD_COUNT: usize = 20_000;
@@ -68,6 +71,18 @@ pub(super) fn split_assignment(word: &str) -> Option<(&str, &str)> {
     word.split_once('=').filter(|(name, _)| is_identifier(name))
 }
 
+/// Returns whether the line `name=value` may have more than one variable's value. The value of
+/// another program's variable may have spaces, unless a setting or a command follows one of them.
+fn may_be_several_words(name: &str, value: &str) -> bool {
+    let Some((_, rest)) = value.split_once(char::is_whitespace) else {
+        return false;
+    };
+    let mut words = rest.split_whitespace();
+    is_conductor_variable(name)
+        || value.contains([';', '&', '|'])
+        || words.any(|word| is_conductor_program(word) || is_conductor_variable(word))
+}
+
 struct Lexer<'a> {
     rest: &'a str,
     line: usize,
@@ -111,14 +126,18 @@ impl<'a> Lexer<'a> {
     /// Reads a line that only an environment file can have: a comment that begins with a semicolon,
     /// or an unquoted value with any characters, as in `PASSWORD=it's&more`.
     fn read_line_of_environment_file(&mut self) -> Result<(), FileError> {
-        let line = self.rest.split('\n').next().unwrap_or_default().trim();
+        let whole_line = self.rest.split('\n').next().unwrap_or_default();
+        let line = whole_line.trim();
         if line.starts_with(';') {
             self.take_line();
         } else if let Some((name, value)) = split_assignment(line)
             && !value.starts_with(['"', '\'', '`', '$', '('])
             && !value.ends_with('\\')
-            && !value.contains(char::is_whitespace)
+            && !may_be_several_words(name, value)
         {
+            if is_conductor_variable(name) && whole_line.ends_with([' ', '\t']) {
+                return Err(FileError::BlankAfterValue { line: self.line });
+            }
             self.take_line();
             let value = value.replace(['$', '`'], &placeholder::new(""));
             self.add_word(Word::new(format!("{name}={value}"), self.line))?;

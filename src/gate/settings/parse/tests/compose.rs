@@ -17,7 +17,7 @@ fn command_is_read_in_every_form() {
         "entrypoint: /bin/op-conductor --raft.lease-timeout=5s\ncommand: |\n  --paused",
         "command: sh -ec 'exec op-conductor --raft.lease-timeout=5s --paused'",
         "entrypoint: [/bin/bash, -euo, pipefail, -c, --]\n\
-         command: ['op-conductor --raft.lease-timeout=5s --paused', --raft.bootstrap]",
+         command: ['op-conductor --raft.lease-timeout=5s --paused', name]",
     ] {
         assert_eq!(
             read(&project(keys)),
@@ -40,6 +40,26 @@ fn comment_or_backslash_in_a_command_ends_the_flags() {
             "{keys}"
         );
     }
+}
+
+#[test]
+fn flag_that_no_program_gets_is_refused() {
+    let line = 5;
+    for (keys, error) in [
+        (
+            "command: sh -c op-conductor --paused",
+            FileError::FlagAfterScript { line },
+        ),
+        ("entrypoint: [--paused]", FileError::FlagAsProgram { line }),
+        (
+            "command: --paused\nentrypoint: []",
+            FileError::FlagAsProgram { line },
+        ),
+    ] {
+        assert_eq!(refusal(&project(keys)), error, "{keys}");
+    }
+    let forwarding = project(r#"command: [sh, -c, 'op-conductor "$$@"', sh, --paused]"#);
+    assert_eq!(read(&forwarding), "Arguments(None)");
 }
 
 #[test]
@@ -83,7 +103,7 @@ fn what_the_file_does_not_contain_is_external_or_an_omission() {
 fn only_the_exact_name_selects_a_container() {
     for (keys, expected) in [
         (
-            "image: op-challenger, environment: [NAME=1s], command: [--pprof.enabled]",
+            "image: op-challenger, environment: [OP_CONDUCTOR_RPC=a], command: [--pprof.enabled]",
             "",
         ),
         (
@@ -112,6 +132,10 @@ fn only_the_exact_name_selects_a_container() {
             "image: '${REGISTRY}/op-conductor:${TAG}', command: [--b]",
             " | --b=true",
         ),
+        (
+            "image: op-conductor-fork, env_file: a.env",
+            r#" Container("b")"#,
+        ),
         ("image: $IMAGE, command: [--b]", r#" Container("b")"#),
         ("extends: a, command: [--b]", r#" Container("b")"#),
     ] {
@@ -121,11 +145,13 @@ fn only_the_exact_name_selects_a_container() {
 }
 
 #[test]
-fn container_of_another_name_with_a_server_id_of_its_own_is_an_omission() {
+fn container_of_another_name_with_settings_of_its_own_is_an_omission() {
     let servers = project("environment: [OP_CONDUCTOR_RAFT_SERVER_ID=a]");
     for (keys, is_omission) in [
         ("environment: [OP_CONDUCTOR_RAFT_SERVER_ID=a]", false),
         ("environment: [OP_CONDUCTOR_RAFT_SERVER_ID=b]", true),
+        ("environment: [NAME=5s]", true),
+        ("command: [--raft.lease-timeout=5s]", true),
         ("command: tini -- op-conductor --raft.server.id b", true),
     ] {
         let summary = read(&format!("{servers}  b: {{image: fork, {keys}}}"));

@@ -64,7 +64,6 @@ fn key_reference_gets_the_value_of_its_object() {
             "configMapKeyRef: {name: chain, key: absent, optional: true}",
             "1s",
         ),
-        ("configMapKeyRef: {name: chain, key: absent}", "$"),
         (
             "configMapKeyRef: {name: absent, key: NAME, optional: true}",
             "$",
@@ -77,6 +76,39 @@ fn key_reference_gets_the_value_of_its_object() {
             format!("env: [{{name: NAME, value: 1s}}, {{name: NAME, valueFrom: {{{source}}}}}]");
         let expected = format!("NAME={}", expected.replace("NAME", NAME));
         assert_eq!(read(&objects(&keys)), expected, "{source}");
+    }
+}
+
+#[test]
+fn missing_key_is_an_error_only_in_a_container_of_op_conductor() {
+    let env = "env: [{name: A, valueFrom: {configMapKeyRef: {name: chain, key: absent}}}]";
+    assert!(matches!(
+        refusal(&objects(env)),
+        FileError::MissingKey { .. }
+    ));
+    let other = objects("args: [--a]").replace("image: op-node", &format!("image: op-node, {env}"));
+    assert_eq!(read(&other), "--a=true");
+}
+
+#[test]
+fn service_sets_the_port_of_its_name_unless_something_prevents_it() {
+    const LINK: &str = "OP_CONDUCTOR_METRICS_PORT=tcp://CLUSTER_IP:PORT";
+    let text = "kind: Service\nmetadata: {name: op-conductor-metrics, namespace: a}\nspec: {type: ClusterIP}\n---\n\
+                kind: Pod\nmetadata: {namespace: a }\nspec: {hostname: a, containers: [env: []]}";
+    assert_eq!(read(text), LINK);
+    for (old, new, expected) in [
+        ("type: ClusterIP", "clusterIP: None", ""),
+        ("ClusterIP", "ExternalName", ""),
+        ("-metrics", "-metrics-0", ""),
+        ("namespace: a }", "namespace: b}", ""),
+        ("hostname: a", "enableServiceLinks: false", ""),
+        (
+            "[]",
+            "[{name: OP_CONDUCTOR_METRICS_PORT, value: '1'}]",
+            "OP_CONDUCTOR_METRICS_PORT=1",
+        ),
+    ] {
+        assert_eq!(read(&text.replace(old, new)), expected, "{new}");
     }
 }
 

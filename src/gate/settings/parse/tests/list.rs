@@ -14,6 +14,8 @@ fn variable_is_read_from_an_environment_file_or_a_plain_script() {
         "A=it's&more\nNAME=5s\nB=b # comment",
         "; it's a comment\nKEY=\"first\nNAME=1s\"\nNAME=5s",
         "NAME=5s\nexport NAME",
+        "A=Bob's sequencer\nNAME=5s\nB=Eve's node 1 ",
+        "A=1 NAME=5s",
         "OP_CONDUCTOR_INIT_ONLY=a\nNAME=5s",
         "#!/bin/sh\nNAME=5s\nexport NAME\nexec op-conductor",
         "#!/bin/sh\nexport NAME=1s\nNAME=5s # comment\nexec op-conductor",
@@ -76,11 +78,19 @@ fn value_is_external_unless_op_conductor_certainly_gets_it() {
         ("NAME=${SECONDS}s", "NAME=$"),
         ("S=5s\nNAME=$S", "NAME=$"),
         ("#!/bin/sh\nNAME=5s\nop-conductor", "NAME=$"),
-        ("NAME=1s\nif a; then\n  NAME=5s\nfi", "NAME=$ Script"),
-        ("test -d a ||\n  export NAME=5s", "NAME=$ Script"),
-        ("case $A in\na) export NAME=5s ;;\nesac", "NAME=$ Script"),
-        ("f() {\n  export NAME=5s\n}", "NAME=$ Script"),
-        ("until a; do b; done\nexport NAME=5s", "NAME=5s Script"),
+        ("NAME=5s\nexec op-conductor", "NAME=$"),
+        ("NAME=5s\nop-conductor\n--paused", "NAME=5s --paused=true"),
+        ("NAME=1s\nif a; then\n  NAME=5s\nfi", "NAME=$ Script Start"),
+        ("test -d a ||\n  export NAME=5s", "NAME=$ Script Start"),
+        (
+            "case $A in\na) export NAME=5s ;;\nesac",
+            "NAME=$ Script Start",
+        ),
+        ("f() {\n  export NAME=5s\n}", "NAME=$ Script Start"),
+        (
+            "until a; do b; done\nexport NAME=5s",
+            "NAME=5s Script Start",
+        ),
         ("#!/bin/sh\nop-conductor\nexport NAME=5s", "Script"),
     ] {
         assert_eq!(read(form), expected, "{form}");
@@ -96,6 +106,7 @@ fn all_other_commands_are_one_omission() {
         "op-node --rpc.port=1 &\nda-server --metrics.enabled",
         "docker run -e NAME op-conductor:v1 --raft.bootstrap",
         "op-conductor-init verify --for v0.9.4",
+        "op-conductor --version",
         "GETH_FLAGS=--http --ws",
         "cat <<-'END' >a\n\top-conductor --raft.bootstrap\n\tEND",
     ] {
@@ -125,11 +136,56 @@ fn flags_in_a_variable_are_an_omission() {
             r#"FlagsInVariable("FLAGS")"#,
         ),
         (
-            "--paused\nCONDUCTOR_ARGS=--rpc.enable-admin\nNODE_ARGS=--rpc.port=1",
+            "--paused\nCONDUCTOR_ARGS=--rpc.enable-admin\nNODE_ARGS=--l1=a",
             r#"FlagsInVariable("CONDUCTOR_ARGS")"#,
+        ),
+        (
+            "--paused\nEXTRA=-v --supervisor.rpc=$URL",
+            r#"FlagsInVariable("EXTRA")"#,
         ),
     ] {
         assert_eq!(read(text), format!("--paused=true {omission}"), "{text}");
+    }
+}
+
+#[test]
+fn flags_in_a_variable_of_a_yaml_list_are_an_omission() {
+    for text in [
+        "A: --paused $MORE",
+        "- {name: A, value: --rpc.enable-proxy=false}",
+    ] {
+        assert_eq!(read(text), r#"FlagsInVariable("A")"#, "{text}");
+    }
+}
+
+#[test]
+fn start_whose_flags_are_not_read_is_an_omission_of_its_own() {
+    for (commands, expected) in [
+        ("exec gosu app op-conductor --paused", "Script Start"),
+        (
+            "op-conductor -v\nexec ./op-conductor-v1 --paused",
+            "Script Start",
+        ),
+        (
+            "if a; then exec op-conductor --a; else exec op-conductor --b; fi",
+            "--a=true Start Script",
+        ),
+        (
+            "a && exec op-conductor --a\nexec op-conductor --b",
+            "--a=true Start Script",
+        ),
+    ] {
+        assert_eq!(read(&format!("#!/bin/sh\n{commands}")), expected);
+    }
+}
+
+#[test]
+fn script_that_linux_cannot_execute_is_refused() {
+    for text in [
+        "#!/bin/sh\r\nop-conductor --a\r\n",
+        "\u{feff}#!/bin/sh\nop-conductor --a\n",
+    ] {
+        assert_eq!(refusal(text), FileError::ScriptEncoding);
     }
 }
 
@@ -189,6 +245,7 @@ fn malformed_line_is_refused() {
             "NAME=\"5s\"\t# comment",
             FileError::CommentAfterValue { line },
         ),
+        ("NAME=5s ", FileError::BlankAfterValue { line }),
         ("NAME 5s", FileError::Syntax { line }),
         ("NAME = 5s", FileError::Syntax { line }),
         ("NAME:5s", FileError::Syntax { line }),
