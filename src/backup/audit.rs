@@ -11,7 +11,6 @@ use serde::Serialize;
 use super::catalog::Catalog;
 use super::catalog_entry::was_removed;
 use super::error::Error;
-use super::names::{holds_live_state, sorted_entries};
 use super::open::Backup;
 use super::verification::verify;
 use crate::durable::parent;
@@ -62,19 +61,6 @@ impl AuditResult {
 /// Returns whether `path` contains backups, as opposed to being one.
 pub(crate) fn holds_backups(path: &Path) -> bool {
     matches!(Backup::open(path), Err(Error::Parent { .. }))
-}
-
-/// Returns the subdirectories of `path` that hold backups, as in a download with one for each host.
-/// There are none if `path` has backups or state of its own, or cannot be read.
-pub(crate) fn find_backup_subdirs(path: &Path) -> Vec<PathBuf> {
-    if holds_backups(path) || holds_live_state(path, &[]).unwrap_or(true) {
-        return Vec::new();
-    }
-    let entries = sorted_entries(path).unwrap_or_default().into_iter();
-    entries
-        .map(|(_, entry)| entry.path())
-        .filter(|subdir| holds_backups(subdir))
-        .collect()
 }
 
 /// Verifies each of `paths`, or the backups in it. A backup that is removed meanwhile is left out.

@@ -220,6 +220,7 @@ impl SchemaChecker {
 
         fs::create_dir(self.root.join("backups/raft-backup-20200101-000000")).unwrap();
         self.check("backups-list", 0, "backups list @backups");
+        self.check("backups-directories", 2, "backups list @backups @missing");
         self.check("backups-verify", 0, &format!("backups verify {backup}"));
         self.check("backups-verify-many", 1, "backups verify @backups");
         self.check("backups-prune", 0, "backups prune @backups --keep 1");

@@ -2,10 +2,10 @@
 //!
 //! Subdirectories are not read automatically, because they may belong to different clusters.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::argv::{Argv, takes_path};
-use crate::backup::find_backup_subdirs;
+use crate::backup::{are_hosts_of_one_cluster, find_backup_subdirs};
 use crate::cli::failure::Message;
 use crate::cli::render::text::shell_quote_path;
 
@@ -49,29 +49,47 @@ pub(crate) fn hint_for_command(argv: &Argv<'_>) -> Option<Message> {
     {
         return hint(path);
     }
+    let subdirs = find_subdirs(path)?;
+    let paths = if are_hosts_of_one_cluster(&subdirs) {
+        "these paths in place of their parent (or one of them, if the command takes only one)"
+    } else {
+        "one of these paths in place of their parent. They may belong to different chains"
+    };
     Some(Message::with_command(
-        "the backups are in subdirectories. Run this command again with the same flags, and pass \
-         these paths in place of their parent (or one of them, if the command takes only one):",
-        &quoted_subdirs(path)?,
+        &format!(
+            "the backups are in subdirectories. Run this command again with the same flags, and \
+             pass {paths}:"
+        ),
+        &quote_all(&subdirs),
     ))
 }
 
 /// Returns the commands that read the backups in the subdirectories of `path`, if it has only those.
 pub(crate) fn hint(path: &Path) -> Option<Message> {
-    let arguments = quoted_subdirs(path)?;
-    Some(Message::from_rendered(&format!(
-        "the backups are in subdirectories. Pass one of those, or read all with:\n  \
-         op-conductor-init backups verify {arguments}\n  \
-         op-conductor-init recover plan {arguments}"
-    )))
+    let subdirs = find_subdirs(path)?;
+    let arguments = quote_all(&subdirs);
+    let text = if are_hosts_of_one_cluster(&subdirs) {
+        format!(
+            "the backups are in subdirectories. Pass one of those, or read all with:\n  \
+             op-conductor-init backups verify {arguments}\n  \
+             op-conductor-init recover plan {arguments}"
+        )
+    } else {
+        format!(
+            "the backups are in subdirectories, which may belong to different chains. Pass one of \
+             those, or list each with:\n  op-conductor-init backups list {arguments}"
+        )
+    };
+    Some(Message::from_rendered(&text))
 }
 
-/// Returns the subdirectories of `path` that hold backups as shell words, if there are any.
-fn quoted_subdirs(path: &Path) -> Option<String> {
-    let subdirs = find_backup_subdirs(path);
-    if subdirs.is_empty() {
-        return None;
-    }
-    let quoted: Vec<String> = subdirs.iter().map(|dir| shell_quote_path(dir)).collect();
-    Some(quoted.join(" "))
+/// Returns the subdirectories of `path` that hold backups, if there are any.
+fn find_subdirs(path: &Path) -> Option<Vec<PathBuf>> {
+    Some(find_backup_subdirs(path)).filter(|subdirs| !subdirs.is_empty())
+}
+
+/// Returns the paths as shell words.
+fn quote_all(paths: &[PathBuf]) -> String {
+    let quoted: Vec<String> = paths.iter().map(|path| shell_quote_path(path)).collect();
+    quoted.join(" ")
 }

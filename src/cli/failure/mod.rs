@@ -72,6 +72,20 @@ pub(crate) enum Verdict {
 }
 
 impl Verdict {
+    /// Returns the verdict of several independent checks. An error that was found outranks a check
+    /// that could not finish.
+    pub(crate) fn worst(verdicts: impl IntoIterator<Item = Verdict>) -> Verdict {
+        let mut worst = Verdict::Passed;
+        for verdict in verdicts {
+            match verdict {
+                Verdict::Failed => return Verdict::Failed,
+                Verdict::Inconclusive => worst = Verdict::Inconclusive,
+                Verdict::Passed => {}
+            }
+        }
+        worst
+    }
+
     pub(crate) fn exit_code(self) -> u8 {
         match self {
             Verdict::Passed => 0,

@@ -1,12 +1,13 @@
 //! `backups list`, which shows the backups in a directory.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
 use clap::Args;
 use jiff::Timestamp;
 
 use super::BackupsFormat;
+use super::directories::{Directories, DirectoryResult};
 use super::max_age::{MaxAgeOptions, OVERDUE_SUMMARY, render_overdue, report_overdue};
 use super::metrics::render_list_metrics;
 use crate::backup::{Backup, Catalog, CatalogEntry, OverdueBackup};
@@ -26,9 +27,9 @@ use crate::cli::render::text::{
 /// size before compression. If a log has an unknown format, HEAD is only a lower bound.
 #[derive(Debug, Args)]
 pub(super) struct ListOptions {
-    /// Directory that contains the backups
-    #[arg(value_name = "DIR")]
-    backup_dir: PathBuf,
+    /// Directory that contains the backups. Several directories are listed separately
+    #[arg(value_name = "DIR", required = true)]
+    backup_dir: Vec<PathBuf>,
 
     #[command(flatten)]
     max_age: MaxAgeOptions,
@@ -38,13 +39,45 @@ pub(super) struct ListOptions {
     format: BackupsFormat,
 }
 
+/// The backups in one directory, and what is wrong with them.
+struct Listing {
+    catalog: Catalog,
+    overdue: Vec<OverdueBackup>,
+    /// The rendered warnings.
+    warnings: Vec<String>,
+}
+
 impl ListOptions {
     pub(super) fn run(&self) -> Result<Verdict, Failure> {
-        let catalog = Catalog::read(&self.backup_dir)?;
-        if catalog.entries.is_empty() && Backup::open(&self.backup_dir).is_ok() {
+        if let [directory] = self.backup_dir.as_slice() {
+            let listing = self.list(directory)?;
+            match self.format {
+                BackupsFormat::Text => print(&render_list(&listing))?,
+                BackupsFormat::Json => print_json(&listing.to_json())?,
+                BackupsFormat::Prometheus => print(&render_list_metrics(&[&listing.catalog]))?,
+            }
+            return Ok(listing.verdict());
+        }
+
+        let listings = Directories::run(&self.backup_dir, |directory| self.list(directory));
+        match self.format {
+            BackupsFormat::Text => print(&listings.render_text(render_list))?,
+            BackupsFormat::Json => print_json(&listings.to_json(Listing::to_json))?,
+            BackupsFormat::Prometheus => {
+                let catalogs = listings.completed().map(|listing| &listing.catalog);
+                print(&render_list_metrics(&Vec::from_iter(catalogs)))?;
+            }
+        }
+        Ok(listings.verdict())
+    }
+
+    /// Reads one directory, and prints the problems for which the output has no place.
+    fn list(&self, directory: &Path) -> Result<Listing, Failure> {
+        let catalog = Catalog::read(directory)?;
+        if catalog.entries.is_empty() && Backup::open(directory).is_ok() {
             let error = anyhow!(
                 "{} is a single backup, not a directory of backups",
-                self.backup_dir.display()
+                directory.display()
             );
             return Err(Failure::new(error)
                 .hint("pass its parent directory, or check this backup with `backups verify`"));
@@ -53,30 +86,51 @@ impl ListOptions {
             if let Some(problem) = &backup.info.problem {
                 error_if_quiet(format_args!(
                     "warning: {} is unreadable: {problem}",
-                    backup.info.name
+                    backup.path.display()
                 ));
             }
         }
         let overdue = self.max_age.find_overdue(&catalog);
-        match self.format {
-            BackupsFormat::Text => print(&render_list(&catalog, &overdue))?,
-            BackupsFormat::Json => print_json(&BackupListOutput::new(&catalog, &overdue))?,
-            BackupsFormat::Prometheus => {
-                report_overdue(&overdue);
-                print(&render_list_metrics(&catalog))?;
-            }
+        if self.format == BackupsFormat::Prometheus {
+            report_overdue(&overdue);
         }
-        if overdue.is_empty() {
-            Ok(Verdict::Passed)
+        Ok(Listing {
+            warnings: render_warnings(&catalog),
+            catalog,
+            overdue,
+        })
+    }
+}
+
+impl Listing {
+    fn to_json(&self) -> BackupListOutput<'_> {
+        BackupListOutput::new(&self.catalog, &self.overdue)
+    }
+}
+
+impl DirectoryResult for Listing {
+    fn verdict(&self) -> Verdict {
+        if self.overdue.is_empty() {
+            Verdict::Passed
         } else {
-            Ok(Verdict::Failed)
+            Verdict::Failed
+        }
+    }
+
+    fn result_word(&self) -> ResultWord {
+        if !self.overdue.is_empty() {
+            ResultWord::Failed
+        } else if self.warnings.is_empty() {
+            ResultWord::Ok
+        } else {
+            ResultWord::Warning
         }
     }
 }
 
-/// Renders the `overdue` servers, the table of backups, and a warning for each backup that `restore`
-/// treats specially.
-fn render_list(catalog: &Catalog, overdue: &[OverdueBackup]) -> String {
+/// Renders a warning for each backup that `restore` treats specially, and for a directory that does
+/// not hold the backups of one cluster.
+fn render_warnings(catalog: &Catalog) -> Vec<String> {
     let backups = &catalog.entries;
     let mut warnings = Vec::new();
     for backup in backups {
@@ -110,27 +164,30 @@ fn render_list(catalog: &Catalog, overdue: &[OverdueBackup]) -> String {
              each cluster a directory of its own"
         )));
     }
+    warnings
+}
 
-    let summary = format!(
+/// Renders the overdue servers, the table of backups, and the warnings.
+fn render_list(listing: &Listing) -> String {
+    let Listing {
+        catalog,
+        overdue,
+        warnings,
+    } = listing;
+    let backups = &catalog.entries;
+    let mut summary = format!(
         "{} in {}",
         pluralize(backups.len() as u64, "backup", "backups"),
         catalog.directory.display()
     );
-    let result = if !overdue.is_empty() {
-        result_line(ResultWord::Failed, &format!("{OVERDUE_SUMMARY}. {summary}"))
-    } else if warnings.is_empty() {
-        result_line(ResultWord::Ok, &summary)
-    } else {
-        result_line(
-            ResultWord::Warning,
-            &format!(
-                "{summary}, {}",
-                pluralize(warnings.len() as u64, "warning", "warnings")
-            ),
-        )
-    };
+    if !overdue.is_empty() {
+        summary = format!("{OVERDUE_SUMMARY}. {summary}");
+    } else if !warnings.is_empty() {
+        summary += ", ";
+        summary += &pluralize(warnings.len() as u64, "warning", "warnings");
+    }
 
-    let mut sections = vec![result];
+    let mut sections = vec![result_line(listing.result_word(), &summary)];
     sections.extend(render_overdue(overdue));
     if !backups.is_empty() {
         let now = Timestamp::now();

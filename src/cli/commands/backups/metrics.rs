@@ -7,18 +7,10 @@ use jiff::Timestamp;
 use crate::backup::{AuditResult, AuditedBackup, Catalog};
 use crate::cli::render::prometheus::Gauge;
 
-/// Renders the number of readable backups, and the times of each server's latest backup and of the
-/// latest block in that backup.
-pub(super) fn render_list_metrics(catalog: &Catalog) -> String {
-    let directory = catalog.directory.display().to_string();
-
+/// Renders the number of readable backups in each directory, and the times of each server's latest
+/// backup and of the latest block in that backup.
+pub(super) fn render_list_metrics(catalogs: &[&Catalog]) -> String {
     let mut count = Gauge::new("backups", "Number of readable backups in the directory.");
-    let readable = catalog
-        .entries
-        .iter()
-        .filter(|backup| backup.info.problem.is_none());
-    count.set(&[("directory", &directory)], readable.count());
-
     let mut latest = Gauge::new(
         "latest_backup_timestamp_seconds",
         "Unix time of the latest readable backup that contains the server.",
@@ -31,20 +23,29 @@ pub(super) fn render_list_metrics(catalog: &Catalog) -> String {
         "backup_missing",
         "1 for a member whose only backups are empty, corrupt or dated in the future.",
     );
-    for member in catalog.backed_up_members() {
-        let mut labels = vec![("directory", directory.as_str()), ("server", member.id)];
-        labels.extend(
-            member
-                .other_cluster
-                .map(|address| ("other_cluster", address)),
-        );
-        let Some(backup) = member.latest else {
-            missing.set(&labels, 1);
-            continue;
-        };
-        latest.set(&labels, backup.created.as_second());
-        if let Some(timestamp) = backup.head_timestamp {
-            block.set(&labels, timestamp);
+    for catalog in catalogs {
+        let directory = catalog.directory.display().to_string();
+        let readable = catalog
+            .entries
+            .iter()
+            .filter(|backup| backup.info.problem.is_none());
+        count.set(&[("directory", &directory)], readable.count());
+
+        for member in catalog.backed_up_members() {
+            let mut labels = vec![("directory", directory.as_str()), ("server", member.id)];
+            labels.extend(
+                member
+                    .other_cluster
+                    .map(|address| ("other_cluster", address)),
+            );
+            let Some(backup) = member.latest else {
+                missing.set(&labels, 1);
+                continue;
+            };
+            latest.set(&labels, backup.created.as_second());
+            if let Some(timestamp) = backup.head_timestamp {
+                block.set(&labels, timestamp);
+            }
         }
     }
     format!("{count}{latest}{block}{missing}")

@@ -1,5 +1,6 @@
 //! The `backups` subcommand, which lists, verifies and prunes existing backups.
 
+mod directories;
 mod list;
 mod max_age;
 mod metrics;
@@ -22,6 +23,7 @@ Examples:
   op-conductor-init backups verify /backups/raft-backup-20260131-235959
   op-conductor-init backups prune /backups --keep 14
   op-conductor-init backups prune /backups --keep 14 --keep-within 30d
+  op-conductor-init backups prune /backups/chain-a /backups/chain-b --keep 14
 
 Exit status:
   0  success

@@ -1,10 +1,11 @@
 //! `backups prune`, which removes old backups.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
 
+use super::directories::{Directories, DirectoryResult};
 use super::period::parse_retention_period;
 use crate::backup::{self, PruneReport};
 use crate::cli::args::shared::FormatOption;
@@ -28,9 +29,10 @@ use crate::text::one_line;
 /// command removes the others, and then fails.
 #[derive(Debug, Args)]
 pub(super) struct PruneOptions {
-    /// Directory that contains the backups
-    #[arg(value_name = "DIR")]
-    backup_dir: PathBuf,
+    /// Directory that contains the backups. Several directories are pruned separately, and the
+    /// limits apply to each
+    #[arg(value_name = "DIR", required = true)]
+    backup_dir: Vec<PathBuf>,
 
     /// Number of recent backups to keep. Backups of different sets of servers are counted
     /// separately
@@ -67,17 +69,58 @@ fn parse_keep_count(text: &str) -> Result<usize, &'static str> {
     )
 }
 
+impl DirectoryResult for PruneReport {
+    fn verdict(&self) -> Verdict {
+        if self.not_removed.is_empty() {
+            Verdict::Passed
+        } else {
+            Verdict::Inconclusive
+        }
+    }
+
+    fn result_word(&self) -> ResultWord {
+        if !self.not_removed.is_empty() {
+            ResultWord::Incomplete
+        } else if self.none_valid.is_empty() && self.none_sound.is_empty() {
+            ResultWord::Ok
+        } else {
+            ResultWord::Warning
+        }
+    }
+}
+
 impl PruneOptions {
     pub(super) fn run(&self) -> Result<Verdict, Failure> {
         if !self.dry_run {
+            let directories = self.backup_dir.iter().map(|path| path.to_string_lossy());
             interruption::print_on_ctrl_c(format!(
                 "note: pruning was interrupted. A partly deleted backup may remain in a hidden \
                  directory in {}, which the next run removes",
-                self.backup_dir.display()
+                Vec::from_iter(directories).join(" or ")
             ));
         }
+        let (printed, verdict) = if let [directory] = self.backup_dir.as_slice() {
+            let pruned = self.prune(directory)?;
+            let printed = self
+                .format
+                .print(|| self.render_text(&pruned), || self.to_json(&pruned));
+            (printed, pruned.verdict())
+        } else {
+            let all = Directories::run(&self.backup_dir, |directory| self.prune(directory));
+            let printed = self.format.print(
+                || all.render_text(|pruned| self.render_text(pruned)),
+                || all.to_json(|pruned| self.to_json(pruned)),
+            );
+            (printed, all.verdict())
+        };
+        printed.map_err(|failure| failure.after_success("the backups were pruned"))?;
+        Ok(verdict)
+    }
+
+    /// Prunes one directory, and prints the notes about it.
+    fn prune(&self, directory: &Path) -> Result<PruneReport, Failure> {
         let result = backup::prune(
-            &self.backup_dir,
+            directory,
             backup::PruneOptions {
                 keep: self.keep.unwrap_or(1),
                 keep_within: self.keep_within,
@@ -86,95 +129,93 @@ impl PruneOptions {
             },
             self.dry_run,
         );
-        let (pruned, verdict) = match result {
-            Ok(report) => (report, Verdict::Passed),
-            Err(backup::Error::NotRemoved { report }) => (*report, Verdict::Inconclusive),
+        let pruned = match result {
+            Ok(report) => report,
+            Err(backup::Error::NotRemoved { report }) => *report,
             Err(error) => return Err(error.into()),
         };
-        self.report_exceptions(&pruned);
-        self.format
-            .print(
-                || self.render_text(&pruned),
-                || PruneOutput {
-                    dry_run: self.dry_run,
-                    pruned: &pruned,
-                },
-            )
-            .map_err(|failure| failure.after_success("the backups were pruned"))?;
-        Ok(verdict)
+        self.report_exceptions(directory, &pruned);
+        Ok(pruned)
+    }
+
+    fn to_json<'a>(&self, pruned: &'a PruneReport) -> PruneOutput<'a> {
+        PruneOutput {
+            dry_run: self.dry_run,
+            pruned,
+        }
     }
 
     /// Prints a note or a warning for everything that was not handled according to the limits.
-    fn report_exceptions(&self, pruned: &PruneReport) {
+    fn report_exceptions(&self, directory: &Path, pruned: &PruneReport) {
+        // Backups in different directories can have the same name.
+        let mut place = String::new();
+        if self.backup_dir.len() > 1 {
+            place = format!("{}: ", directory.display());
+        }
         if pruned.kept.is_empty() {
-            notice(
-                "note: only directories and .tar.zst archives whose names begin with raft-backup- \
-                 are counted and removed",
-            );
+            notice(format_args!(
+                "note: {place}only directories and .tar.zst archives whose names begin with \
+                 raft-backup- are counted and removed"
+            ));
         }
         for name in &pruned.last_sound {
             notice(format_args!(
-                "note: also kept {name}, because no newer backup of the same servers passes \
+                "note: {place}also kept {name}, because no newer backup of the same servers passes \
                  verification with all blocks checked"
             ));
         }
         for name in &pruned.most_advanced {
             notice(format_args!(
-                "note: also kept {name}, because it is more advanced than the newer backups of \
+                "note: {place}also kept {name}, because it is more advanced than the newer backups of \
                  the same servers and addresses"
             ));
         }
         for name in &pruned.former_address {
             notice(format_args!(
-                "note: also kept {name}, because a server has another address in it, so it may \
+                "note: {place}also kept {name}, because a server has another address in it, so it may \
                  belong to another cluster. You can delete it if no server has that address any more"
             ));
         }
         for name in &pruned.other_chain {
             notice(format_args!(
-                "note: also kept {name}, because the numbers and times of the blocks show that it \
+                "note: {place}also kept {name}, because the numbers and times of the blocks show that it \
                  is the last backup of another chain. You can delete it if that chain was reset"
             ));
         }
         if !pruned.none_valid.is_empty() {
             warn_even_if_quiet(format_args!(
-                "warning: these backups were kept, but no backup of their servers passes `backups \
+                "warning: {place}these backups were kept, but no backup of their servers passes `backups \
                  verify`: {}",
                 pruned.none_valid.join(", ")
             ));
         }
         report_names(
-            "note: these backups were kept, because every backup of their servers is corrupt",
+            &place,
+            "these backups were kept, because every backup of their servers is corrupt",
             &pruned.none_sound,
         );
         report_names(
-            "note: these backups are dated in the future, so they were kept and do not count \
+            &place,
+            "these backups are dated in the future, so they were kept and do not count \
              towards --keep",
             &pruned.from_the_future,
         );
 
         let cleanup_note = if self.dry_run {
-            "note: would also remove partial files left by interrupted commands"
+            "would also remove partial files left by interrupted commands"
         } else {
-            "note: also removed partial files left by interrupted commands"
+            "also removed partial files left by interrupted commands"
         };
-        report_names(cleanup_note, &pruned.cleaned);
+        report_names(&place, cleanup_note, &pruned.cleaned);
         report_names(
-            "note: these entries were ignored, because they are links or have no readable manifest",
+            &place,
+            "these entries were ignored, because they are links or have no readable manifest",
             &pruned.left,
         );
     }
 
     /// Renders the result line and the names of the removed backups.
     fn render_text(&self, pruned: &PruneReport) -> String {
-        let has_valid_backups = pruned.none_valid.is_empty() && pruned.none_sound.is_empty();
-        let result_word = if !pruned.not_removed.is_empty() {
-            ResultWord::Incomplete
-        } else if has_valid_backups {
-            ResultWord::Ok
-        } else {
-            ResultWord::Warning
-        };
         let removed = pluralize(pruned.removed.len() as u64, "backup", "backups");
         let kept_count = pruned.kept.len();
         let summary = if self.dry_run {
@@ -186,7 +227,7 @@ impl PruneOptions {
             format!("removed {removed} and kept {kept_count}, but could not remove {failed_count}")
         };
 
-        let mut text = result_line(result_word, &summary);
+        let mut text = result_line(pruned.result_word(), &summary);
         if !pruned.removed.is_empty() {
             text += if self.dry_run {
                 "\nWould remove:\n"
@@ -205,9 +246,9 @@ impl PruneOptions {
     }
 }
 
-/// Prints `message` followed by the names, unless there are none.
-fn report_names(message: &str, names: &[String]) {
+/// Prints a note with the prefix `place`, the `message` and the names, unless there are no names.
+fn report_names(place: &str, message: &str, names: &[String]) {
     if !names.is_empty() {
-        notice(format_args!("{message}: {}", names.join(", ")));
+        notice(format_args!("note: {place}{message}: {}", names.join(", ")));
     }
 }

@@ -10,7 +10,7 @@ use super::path_string;
 use crate::backup::{
     AuditedBackup, BackupInfo, Catalog, Cluster, OverdueBackup, PruneReport, Verified,
 };
-use crate::cli::failure::Verdict;
+use crate::cli::failure::{ErrorJson, Verdict};
 use crate::raft::Server;
 use crate::report::Finding;
 use crate::verify::Counts;
@@ -98,4 +98,20 @@ impl<'a> BackupVerifyOutput<'a> {
 pub(crate) struct PruneOutput<'a> {
     pub(crate) dry_run: bool,
     pub(crate) pruned: &'a PruneReport,
+}
+
+/// The output of `backups list` or `backups prune` for several directories.
+#[derive(Serialize)]
+pub(crate) struct DirectoriesOutput<T> {
+    pub(crate) verdict: Verdict,
+    pub(crate) directories: Vec<DirectoryJson<T>>,
+}
+
+/// The output for one of several directories, or the error that prevented it.
+#[derive(Serialize)]
+pub(crate) struct DirectoryJson<T> {
+    pub(crate) directory: String,
+    pub(crate) verdict: Verdict,
+    pub(crate) result: Option<T>,
+    pub(crate) error: Option<ErrorJson>,
 }
