@@ -59,6 +59,14 @@ impl Catalog {
         Cluster::find_all(&self.entries)
     }
 
+    /// Returns the names of the networks that the backups record.
+    pub(crate) fn networks(&self) -> BTreeSet<&str> {
+        let entries = self.entries.iter();
+        entries
+            .filter_map(|entry| entry.info.network.as_deref())
+            .collect()
+    }
+
     /// Returns the latest backup that is neither empty nor retired, whether or not it is valid. If
     /// all are empty, it is the latest of those.
     ///

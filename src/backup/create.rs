@@ -136,6 +136,7 @@ pub fn backup<'a>(
 
     let (output, mut manifest) = writer.finish();
     manifest.head_timestamps = head_timestamps(&report.nodes);
+    manifest.network.clone_from(&report.network);
     let path = publish(output, &manifest, destination, &reserve, progress)?;
     // This follows the publication, because it may wait for another volume or for a name server.
     report.add(check_state_is_in_use(&manifest, &server_dirs));

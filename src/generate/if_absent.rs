@@ -12,8 +12,7 @@ use crate::raft::{Configuration, Suffrage};
 use crate::report::{Finding, Severity};
 use crate::state::StateOrigin;
 use crate::state::{
-    self, CheckLevel, Node, PathKind, ServerDirs, StateDir, StoredClusterFile, has_state,
-    is_server, read_cluster_file,
+    self, CheckLevel, Node, PathKind, ServerDirs, StateDir, has_state, is_server, read_network,
 };
 
 const MOVE_AWAY_HINT: &str = "if the contents of this path are no longer needed, move them \
@@ -353,12 +352,12 @@ impl Configurations<'_> {
     }
 }
 
-/// Refuses if cluster.json names another network than the flags. That file is not Raft state, so it
-/// is ignored if it cannot be read.
+/// Refuses if cluster.json names another network than the flags.
 fn check_network(spec: &ClusterSpec, root: &Path) -> Result<(), Error> {
     let path = root.join(CLUSTER_FILE);
-    if let Ok(StoredClusterFile::Valid(cluster_file)) = read_cluster_file(&path)
-        && let (Some(stored), Some(expected)) = (cluster_file.network.as_deref(), spec.network())
+    let members = spec.configuration().servers.iter();
+    if let Some(expected) = spec.network()
+        && let Some(stored) = read_network(root, members.map(|member| member.id.as_str()))
         && stored != expected
     {
         return Err(Error::refusal(
@@ -367,7 +366,8 @@ fn check_network(spec: &ClusterSpec, root: &Path) -> Result<(), Error> {
                  {expected:?}",
                 path.display()
             ),
-            "mount this server's own volume, or correct --network",
+            "mount this server's own volume, or correct --network. If the chain was renamed, \
+             change the name in that file",
         ));
     }
     Ok(())

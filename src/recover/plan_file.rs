@@ -30,6 +30,9 @@ pub struct PlanFile {
     pub(crate) format_version: u32,
     /// The version of the tool that wrote the file.
     pub(crate) tool_version: String,
+    /// The network of the most up-to-date input that names one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) network: Option<String>,
     /// The inputs, with the most up-to-date log first.
     pub(crate) inputs: Vec<PlannedInput>,
     /// The source server, on whose log the plan is based.
@@ -66,6 +69,9 @@ pub(crate) struct PlannedInput {
     pub(crate) origin: Origin,
     /// The path as the caller passed it. Bytes that are not UTF-8 are replaced with U+FFFD.
     pub(crate) path: String,
+    /// The network that is recorded for the server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) network: Option<String>,
     /// The reason why the input does not count toward the quorum, or `None` if it counts.
     pub(crate) uncounted: Option<String>,
     /// The summary of the server's state.

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use super::Error;
 use super::checks::foreign_inputs::find_foreign_inputs;
 use super::checks::lost_blocks::{first_replayable_index, keeps_all_blocks};
+use super::checks::networks::check_same_network;
 use super::checks::safety_checks::{DraftPlan, PlanRemedy, choose_plan_remedy};
 use super::choices::head_choice::{ExecutionClient, HeadChoice, SeenBlocks, choose_head};
 use super::choices::members::{Members, build_cluster_spec};
@@ -41,6 +42,8 @@ pub struct PlanOptions<'a> {
     pub client: Option<ExecutionClient>,
     /// The release of op-conductor that will run on the recovered state.
     pub release: Option<Release>,
+    /// The network to recover. The plan is refused if an input names another one (RECOVER-021).
+    pub network: Option<&'a str>,
     /// The ids of the safety checks to override.
     pub allow: &'a [String],
     /// The clients to query. The plan keeps their blocks, or is refused. Without a block from one of
@@ -61,6 +64,7 @@ impl<'a> PlanOptions<'a> {
             head,
             client: None,
             release: None,
+            network: None,
             allow: &[],
             clients: &[],
             check_leader_of: &[],
@@ -150,10 +154,13 @@ pub fn plan(mut inputs: Vec<Input>, options: &PlanOptions<'_>) -> Result<PlanOut
     let other_leader = find_other_leader(&leader_dirs, &[]);
     let clients = observe_clients(&inputs, options)?;
 
+    // An input that is dropped as a duplicate can still name another network.
+    let network_finding = check_same_network(&inputs, options.network);
     sort_and_deduplicate(&mut inputs);
     let mut draft = draft_plan(&inputs, &clients, options)?;
 
-    let mut findings = draft.run_safety_checks(options.release);
+    let mut findings = Vec::from_iter(network_finding);
+    findings.extend(draft.run_safety_checks(options.release));
     let refused_by = apply_allow_list(&mut findings, options.allow, |finding| {
         finding.severity == Severity::Error
     });
@@ -293,6 +300,7 @@ fn build_plan_file(
     overrides: Vec<Override>,
 ) -> Result<PlanFile, Error> {
     let DraftPlan {
+        inputs,
         classification,
         coverage,
         snapshot,
@@ -306,6 +314,7 @@ fn build_plan_file(
         format: PlanFile::FORMAT.to_owned(),
         format_version: PlanFile::VERSION,
         tool_version: env!("CARGO_PKG_VERSION").to_owned(),
+        network: inputs.iter().find_map(|input| input.network.clone()),
         inputs: classification.inputs.iter().map(describe_input).collect(),
         source_server: PlannedSource {
             id: source.id().to_owned(),
@@ -345,7 +354,12 @@ fn sort_and_deduplicate(inputs: &mut Vec<Input>) {
         )
     });
     inputs.dedup_by(|next, previous| {
-        next.origin == previous.origin && next.facts.describes_same_state(&previous.facts)
+        let is_duplicate =
+            next.origin == previous.origin && next.facts.describes_same_state(&previous.facts);
+        if is_duplicate && previous.network.is_none() {
+            previous.network = next.network.take();
+        }
+        is_duplicate
     });
 }
 
@@ -366,6 +380,7 @@ fn describe_input(classified: &ClassifiedInput<'_>) -> PlannedInput {
     PlannedInput {
         origin: input.origin,
         path: input.path.display().to_string(),
+        network: input.network.clone(),
         uncounted: trust.exclusion().map(ToString::to_string),
         facts: input.facts.clone(),
     }

@@ -18,6 +18,8 @@ use crate::verify::{Report, Sequencing, verify_all};
 pub(crate) enum RestoreRemedy<'a> {
     /// Repair the server from the leader that its cluster still has.
     RepairFromLeader,
+    /// The backup names another network than the destination.
+    ChooseNetwork,
     /// The backup is of another chain than the current state. No command is suggested, because only
     /// the operator knows which chain to keep. The mapping keeps the destination's ids and addresses.
     ChooseChain(Option<&'a Rename>),
@@ -58,6 +60,8 @@ pub(crate) fn choose_restore_remedy(refused: &PreparedRestore) -> RestoreRemedy<
         refused.block_fate == Fate::OtherChain || refused.suggested_rename.is_some();
     if plan.is_refused_by(FindingId::RestoreClusterHasLeader) {
         RestoreRemedy::RepairFromLeader
+    } else if plan.is_refused_by(FindingId::RestoreOtherNetwork) {
+        RestoreRemedy::ChooseNetwork
     } else if discards_blocks && is_other_chain {
         RestoreRemedy::ChooseChain(refused.suggested_rename.as_ref())
     } else if let Some(rename) = &refused.suggested_rename {

@@ -114,13 +114,9 @@ fn build_report(
     deduplicate(&mut all_findings);
 
     let histories = term_histories(scan.logs(), &cluster_nodes);
-    Ok(Report::new(
-        scan.nodes,
-        all_findings,
-        forecast,
-        histories,
-        release,
-    ))
+    let mut report = Report::new(scan.nodes, all_findings, forecast, histories, release);
+    report.read_network();
+    Ok(report)
 }
 
 /// Updates the forecast with the impact that the table of finding ids gives each of the checks'

@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::advice::{self, Continuation, Recommendation, RecoveryHead};
 use super::benign_causes::{self, Cause};
+use super::checks::cluster_file;
 use super::checks::permissions::User;
 use super::checks::replaced_state::ClusterPosition;
 use super::execution_clients;
@@ -19,7 +20,7 @@ use crate::payload::Release;
 use crate::raft::{Configuration, ConfigurationAt};
 use crate::report::{Finding, FindingId, Severity, sort_by_severity};
 use crate::state::origin::is_in_backup;
-use crate::state::{Node, StateDir};
+use crate::state::{Node, StateDir, common_network, read_server_networks};
 
 /// The result of a verification: the checked servers and the findings.
 #[derive(Debug)]
@@ -36,6 +37,8 @@ pub struct Report {
     pub release: Option<Release>,
     /// The predicted behavior of op-conductor when it starts on this state.
     pub(crate) forecast: StartupForecast,
+    /// The network that is recorded for the servers, unless they have none or different ones.
+    pub(crate) network: Option<String>,
     /// Whether the servers come from backups that were made at different times.
     pub(super) has_separate_backups: bool,
 }
@@ -78,6 +81,7 @@ impl Report {
             term_histories,
             release,
             forecast,
+            network: None,
             has_separate_backups: false,
         };
         report.add(findings);
@@ -94,8 +98,18 @@ impl Report {
             term_histories: Vec::new(),
             release: None,
             forecast,
+            network: None,
             has_separate_backups: false,
         }
+    }
+
+    /// Reads the name of the servers' network, and adds a warning if they have different names.
+    pub(super) fn read_network(&mut self) {
+        let nodes = self.cluster_nodes();
+        let networks = read_server_networks(nodes.iter().copied());
+        let warning = cluster_file::check_same_network(&nodes, &networks);
+        self.network = common_network(networks.iter().flatten());
+        self.add(warning);
     }
 
     /// Returns the report that follows from this report of the state files and from `facts`.

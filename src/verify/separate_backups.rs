@@ -49,6 +49,7 @@ pub(crate) fn combine_backups(
     let histories = term_histories(scan.logs(), &cluster_nodes);
     let mut report = Report::new(scan.nodes, findings, forecast, histories, release);
     report.has_separate_backups = true;
+    report.read_network();
     Ok(report)
 }
 

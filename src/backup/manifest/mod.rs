@@ -43,6 +43,10 @@ pub struct Manifest {
     pub created: Timestamp,
     /// The directory that was backed up.
     pub source: String,
+    /// The name of the network, if the `cluster.json` of the servers has one. Releases up to 0.14.0
+    /// did not record it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub network: Option<String>,
     /// The layout of that directory.
     pub layout: Layout,
     /// The servers, sorted by id.
@@ -243,6 +247,7 @@ impl Manifest {
             tool_version: env!("CARGO_PKG_VERSION").to_owned(),
             created: utc_now(),
             source: source.to_string_lossy().into_owned(),
+            network: None,
             layout,
             nodes: Vec::new(),
             directories: Vec::new(),

@@ -24,6 +24,7 @@ use crate::plan::Plan;
 use crate::raft::{Configuration, Term};
 use crate::report::{Finding, FindingId, Severity, lossy_path};
 use crate::state::copy::copy_state;
+use crate::state::read_server_network;
 use crate::state::{Node, ServerDirs, StateDir};
 use crate::verify::verify;
 
@@ -138,6 +139,7 @@ impl StateCopy {
         } else {
             (copy_to_members(node, members)?, Method::Copied { server })
         };
+        state.network = read_server_network(node);
         state.errors.clear();
         state.warnings.clear();
         Ok(state.with_origin(source.backup, method))

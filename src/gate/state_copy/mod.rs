@@ -34,6 +34,8 @@ pub struct StateCopy {
     pub(super) root: TempDir,
     /// The members, with the addresses that they have in the copy.
     pub members: Configuration,
+    /// The network that the original state records.
+    pub(crate) network: Option<String>,
     /// The ids of the members that have a directory. Only these are started.
     pub nodes: Vec<String>,
     /// The servers whose address was changed in the copy.
@@ -129,6 +131,7 @@ impl StateCopy {
         StateCopy {
             root,
             stored_configurations,
+            network: report.network.clone(),
             members: with_new_addresses(members, &moved),
             nodes,
             moved,

@@ -19,8 +19,9 @@ use crate::report::{Finding, FindingId, apply_allow_list};
 use crate::state::{CheckLevel, Node, StateDir, is_server};
 
 /// The ids of the safety checks that refuse to apply a plan unless they are overridden.
-pub(crate) const APPLY_GUARDS: [&str; 2] = [
+pub(crate) const APPLY_GUARDS: [&str; 3] = [
     FindingId::RestoreClusterHasLeader.code(),
+    FindingId::RestoreOtherNetwork.code(),
     FindingId::RecoveryDiscardsClientBlocks.code(),
 ];
 
@@ -60,8 +61,15 @@ pub(super) fn run_live_checks(
         findings.extend(check_clients_for_apply(&clients, &head, leader_id));
     }
     findings.extend(leader.map(|leader| leader.to_finding()));
+    refuse_unless_allowed(findings, options.allow)
+}
 
-    let refused_by = apply_allow_list(&mut findings, options.allow, |finding| {
+/// Returns `findings` with the overridden checks as warnings, or fails if a check is not overridden.
+pub(super) fn refuse_unless_allowed(
+    mut findings: Vec<Finding>,
+    allow: &[String],
+) -> Result<Vec<Finding>, Error> {
+    let refused_by = apply_allow_list(&mut findings, allow, |finding| {
         APPLY_GUARDS.contains(&finding.id)
     });
     if !refused_by.is_empty() {

@@ -11,11 +11,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 pub(crate) use live_checks::APPLY_GUARDS;
-use live_checks::run_live_checks;
+use live_checks::{refuse_unless_allowed, run_live_checks};
 use staging::{find_difference, stage_group};
 use target_group::{TargetGroup, TargetServer, is_mount_point};
 
 use super::Error;
+use super::checks::networks::check_destination_network;
 use super::plan_file::PlanFile;
 use crate::clients::ClientAddress;
 use crate::durable::{Committed, LOCK_TIMEOUT, Owner, Recovery, parent};
@@ -141,7 +142,7 @@ pub(super) fn apply_with_mount_points(
     is_mount_point: &dyn Fn(&Path) -> Result<bool, Error>,
 ) -> Result<ApplyOutcome, Error> {
     let (Destination::New(directory) | Destination::InPlace(directory)) = destination;
-    let findings = run_live_checks(file, directory, options)?;
+    let mut findings = run_live_checks(file, directory, options)?;
 
     // The file may have been edited, so the state is derived again and compared with its hashes.
     let spec = file.cluster()?;
@@ -150,6 +151,10 @@ pub(super) fn apply_with_mount_points(
     file.check_consistency(&plan)?;
 
     let selection = TargetGroup::resolve(destination, file, options.only)?;
+    if let Some(network) = selection.read_network(file) {
+        let mismatch = Vec::from_iter(check_destination_network(file, &network));
+        findings.extend(refuse_unless_allowed(mismatch, options.allow)?);
+    }
     let groups = selection.split_by_volume(is_mount_point)?;
     let locked_groups = lock_and_inspect(&groups, file, options)?;
     let mut servers: Vec<TargetServer> = locked_groups

@@ -2,16 +2,12 @@
 
 use super::applied_state::{AppliedState, applied_state};
 use super::target_group::TargetGroup;
-use crate::cluster::{CLUSTER_FILE, ClusterFile, have_common_member};
+use crate::cluster::{CLUSTER_FILE, ClusterFile};
 use crate::plan::{NodePlan, Plan};
-use crate::raft::Configuration;
 use crate::recover::plan_file::{PlanFile, build_server_files};
 use crate::recover::{Difference, Error};
 use crate::state::dir::{DIR_MODE, FILE_MODE, SNAPSHOTS_DIR, StateDir};
-use crate::state::{
-    CheckLevel, Node, Operation, Replacement, SALVAGE_FILE, SalvageMark, Stage, StoredClusterFile,
-    read_cluster_file,
-};
+use crate::state::{CheckLevel, Node, Operation, Replacement, SALVAGE_FILE, SalvageMark, Stage};
 
 /// Mode of a snapshot's files. (hashicorp/raft file_snapshot.go: 0666 less the usual umask)
 const SNAPSHOT_FILE_MODE: u32 = 0o644;
@@ -35,7 +31,8 @@ pub(super) fn stage_group(
     }
     if !group.is_server_dir() {
         let cluster = ClusterFile {
-            network: stored_network(group, plan),
+            // `generate --if-absent` expects the name that the directory has.
+            network: group.read_network(file).or(file.network.clone()),
             ..ClusterFile::recovered(plan.spec(), plan.final_term(), file.page_size, file.index)
         };
         stage
@@ -44,24 +41,6 @@ pub(super) fn stage_group(
     }
     stage.keep_accessible(Operation::RecoverApply)?;
     Ok(stage)
-}
-
-/// Returns the network in the `cluster.json` that is replaced, if that file describes this cluster.
-///
-/// A plan names no network, but `generate --if-absent` needs the name to refuse the volume of
-/// another network. The file is not Raft state, so a recovery does not fail if it is unreadable.
-fn stored_network(group: &TargetGroup, plan: &Plan<'_>) -> Option<String> {
-    let path = group.targets.root.join(CLUSTER_FILE);
-    let Ok(StoredClusterFile::Valid(stored)) = read_cluster_file(&path) else {
-        return None;
-    };
-    let members = Configuration {
-        servers: stored.servers,
-    };
-    if !have_common_member(&members, plan.spec().configuration()) {
-        return None;
-    }
-    stored.network
 }
 
 /// Writes one server's databases and snapshot to the stage.

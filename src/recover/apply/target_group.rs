@@ -164,6 +164,13 @@ impl TargetGroup {
         }
     }
 
+    /// Returns the network that the destination records for the old or new members of the plan.
+    pub(super) fn read_network(&self, file: &PlanFile) -> Option<String> {
+        let members = file.members.iter().chain(&file.members_before);
+        self.targets
+            .read_network(members.map(|member| member.id.as_str()))
+    }
+
     /// Decides what to do with the server `id`, whose current state is in `current_dir`.
     ///
     /// # Errors

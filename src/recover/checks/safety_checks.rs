@@ -38,6 +38,7 @@ pub(crate) const SAFETY_CHECKS: &[&str] = &[
     FindingId::RecoveryForeignInput.code(),
     FindingId::RecoveryDiscardsClientBlocks.code(),
     FindingId::RecoveryNoClientAnswered.code(),
+    FindingId::RecoveryMixesNetworks.code(),
 ];
 
 /// The decisions of a plan, before they are checked.
@@ -517,6 +518,8 @@ fn check_servers_stopped(inputs: &[Input]) -> Vec<Finding> {
 pub(crate) enum PlanRemedy {
     /// Repair the server from the leader that its cluster still has.
     RepairFromLeader,
+    /// Plan from the inputs of one network. The other refusals may only follow from the mix-up.
+    ChooseNetwork,
     /// Find out who is producing blocks, because the cluster may need no recovery.
     CheckRunningChain,
     /// Replay the blocks from this log index to the execution clients.
@@ -543,6 +546,9 @@ pub(crate) fn choose_plan_remedy(
     }
     if other_leader.is_some() {
         return Some(PlanRemedy::RepairFromLeader);
+    }
+    if refused_by.contains(&FindingId::RecoveryMixesNetworks.code()) {
+        return Some(PlanRemedy::ChooseNetwork);
     }
     if refused_by.contains(&FindingId::RecoveryServerRunning.code())
         && clients.highest_advance().is_some()

@@ -45,6 +45,9 @@ pub(crate) struct CollectedServer {
     /// 0.4.0 did not record it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     origin: Option<Origin>,
+    /// See [`Input::network`]. Releases up to 0.14.0 did not record it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    network: Option<String>,
     /// The summary of the server's state.
     #[serde(flatten)]
     pub(crate) facts: ServerFacts,
@@ -104,6 +107,7 @@ impl CollectedServer {
             hidden_tip: input.hidden_tip,
             recent_blocks: input.recent_blocks.iter().skip(first).copied().collect(),
             origin: Some(input.origin),
+            network: input.network,
             block_evidence: Some(input.block_evidence),
             outline: Some(input.outline),
             unchecked_replaced_state: input
@@ -144,6 +148,7 @@ impl CollectedServer {
         let mut input = Input {
             hidden_tip: self.hidden_tip,
             skipped_tip: None,
+            network: self.network,
             recent_blocks: RecentBlocks::new(&recent_blocks),
             origin,
             path: path.to_owned(),

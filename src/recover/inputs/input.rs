@@ -25,7 +25,7 @@ use crate::state::block_scan::{may_hide_blocks, scan_blocks};
 use crate::state::entries::{Entries, block_head};
 use crate::state::{
     AppendedEntry, CheckLevel, LogSegments, Node, ReplacedState, ServerDirs, StateDir, StateOrigin,
-    lock_shared, snapshots,
+    lock_shared, read_server_network, snapshots,
 };
 use crate::verify::{LogHistory, LogOutline};
 
@@ -58,6 +58,8 @@ pub struct Input {
     pub(crate) path: PathBuf,
     /// The summary of the state.
     pub(crate) facts: ServerFacts,
+    /// The network that is recorded for the server.
+    pub(crate) network: Option<String>,
     pub(in crate::recover) blocks: BlockLocation,
     /// The newest blocks of the log in its order, after the snapshot's block. They include the
     /// highest block.
@@ -198,6 +200,7 @@ impl Input {
             path: given_path.to_owned(),
             hidden_tip: find_hidden_tip(dir, &node).or(undecodable.map(BlockRef::from)),
             skipped_tip: None,
+            network: read_server_network(&node),
             recent_blocks: builder.recent_blocks(&node),
             block_evidence: BlockEvidence::of(&node, &builder.history, builder.last_block),
             outline: LogOutline::new(&node, &builder.history),

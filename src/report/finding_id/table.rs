@@ -156,6 +156,7 @@ finding_ids! {
     RestoreOtherCluster = "GUARD-011", RestoreCheck, Other;
     RestoreKeepsOldAddress = "GUARD-012", RestoreCheck, Other;
     RestoreClusterHasLeader = "GUARD-013", RestoreCheck, Other;
+    RestoreOtherNetwork = "GUARD-014", RestoreCheck, Other;
 
     DatabaseMissing = "NODE-001", ServerDirectory, Other;
     DirectoryNotAMember = "NODE-002", ServerDirectory, Other;
@@ -250,6 +251,7 @@ finding_ids! {
     RecoveryNotChecked = "RECOVER-018", RecoveryPlan, Other;
     RecoveryLeavesOutInput = "RECOVER-019", RecoveryPlan, Other;
     RecoveryNoClientAnswered = "RECOVER-020", RecoveryCheck, Other;
+    RecoveryMixesNetworks = "RECOVER-021", RecoveryCheck, Other;
 
     SalvageLastStateUnknown = "SALVAGE-001", Salvage, Other;
     SalvageNewerMetaLost = "SALVAGE-002", Salvage, Other;

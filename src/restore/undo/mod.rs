@@ -259,6 +259,8 @@ impl Undo {
             checksum_findings: Vec::new(),
             report,
             owner_change: None,
+            network: None,
+            destination_network: None,
         };
         plan.files = list_file_changes(stage_plan.files(), &destinations.targets, &staged.stage);
         plan.left_out = stage_plan.into_left_out();

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use crate::cluster::{CLUSTER_FILE, ClusterFile, Election};
 use crate::raft::Configuration;
-use crate::report::{Finding, FindingId};
+use crate::report::{Finding, FindingId, group_by_key};
 use crate::state::{Error, Node, ServerDirs, StoredClusterFile, read_cluster_file};
 
 /// Compares `nodes` and the forecast `winners` of the election with the `cluster.json` in `path`.
@@ -46,6 +46,30 @@ pub(crate) fn check(
         }
     }
     Ok(findings)
+}
+
+/// Warns if `networks`, which has the name for each of `nodes`, has different names. It is no error,
+/// because the file may have been changed on some hosts only, after the chain was renamed.
+pub(crate) fn check_same_network(nodes: &[&Node], networks: &[Option<String>]) -> Option<Finding> {
+    let named = networks
+        .iter()
+        .zip(nodes)
+        .filter_map(|(network, node)| Some((network.as_deref()?, node.id.as_str())));
+    let groups: Vec<String> = group_by_key(named)
+        .into_iter()
+        .map(|(network, ids)| format!("{network:?} for {}", ids.join(", ")))
+        .collect();
+    if groups.len() < 2 {
+        return None;
+    }
+    let message = format!(
+        "the files name different networks, so the servers may belong to different chains: {}",
+        groups.join("; ")
+    );
+    let hint = "check the path and the volume of each server. If the chain was renamed, write the \
+                new name to each file";
+    let warning = Finding::warning(FindingId::ClusterFileUnusable, message);
+    Some(warning.in_file(CLUSTER_FILE).hint(hint))
 }
 
 /// Returns whether a server comes from a recovery that `file` does not describe. Each recovery

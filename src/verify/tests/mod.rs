@@ -154,6 +154,7 @@ pub(crate) fn report_with(nodes: Vec<Node>, findings: Vec<Finding>) -> Report {
         None,
     );
     Report {
+        network: None,
         nodes,
         findings,
         winners: None,

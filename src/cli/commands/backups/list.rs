@@ -164,6 +164,14 @@ fn render_warnings(catalog: &Catalog) -> Vec<String> {
              each cluster a directory of its own"
         )));
     }
+    let networks = Vec::from_iter(catalog.networks());
+    if networks.len() > 1 {
+        warnings.push(paragraph(&format!(
+            "warning: these backups name different networks: {}. Unless the chain was renamed, \
+             give each network a directory of its own",
+            networks.join(", ")
+        )));
+    }
     warnings
 }
 
@@ -190,17 +198,31 @@ fn render_list(listing: &Listing) -> String {
     let mut sections = vec![result_line(listing.result_word(), &summary)];
     sections.extend(render_overdue(overdue));
     if !backups.is_empty() {
-        let now = Timestamp::now();
-        let rows = backups.iter().map(|backup| backup_row(backup, now));
-        sections.push(narrow_table(
-            &["NAME", "AGE", "SERVERS", "HEAD", "DATA"],
-            rows,
-        ));
+        sections.push(render_table(catalog));
     }
     if !warnings.is_empty() {
         sections.push(warnings.concat());
     }
     sections.join("\n")
+}
+
+/// Renders a row for each backup. The table has a column for the network if any backup names one.
+fn render_table(catalog: &Catalog) -> String {
+    let has_networks = !catalog.networks().is_empty();
+    let mut header = vec!["NAME", "AGE", "SERVERS", "HEAD", "DATA"];
+    if has_networks {
+        header.push("NETWORK");
+    }
+    let now = Timestamp::now();
+    let mut rows = Vec::new();
+    for backup in &catalog.entries {
+        let mut row = backup_row(backup, now);
+        if has_networks {
+            row.push(or_dash(backup.info.network.as_ref()));
+        }
+        rows.push(row);
+    }
+    narrow_table(&header, rows)
 }
 
 /// Returns the table row of a backup. The unsafe head is the highest one among its servers.

@@ -215,12 +215,20 @@ fn render_first_errors(backups: &[AuditedBackup]) -> Vec<String> {
 fn render_one(result: &str, verified: &Verified) -> String {
     let manifest = verified.backup.manifest();
     let created = manifest.created.strftime("%Y-%m-%d %H:%M:%S UTC");
-    let details = fields(&[
+    let mut details = vec![
         ("Backup", verified.backup.path().display().to_string()),
         ("Created", created.to_string()),
         ("Source", manifest.source.clone()),
         ("Size", format_bytes(manifest.total_size())),
-    ]);
+    ];
+    details.extend(
+        verified
+            .report
+            .network
+            .clone()
+            .map(|name| ("Network", name)),
+    );
+    let details = fields(&details);
     let servers = server_table(&manifest.nodes, &verified.report.findings);
     let findings = findings_text(&verified.report.findings);
     let text = format!("{result}\n{details}\n{servers}\n{findings}");

@@ -65,6 +65,7 @@ fn summary_list(outcome: &GateOutcome<'_>) -> String {
         .map(|server| format!("{} ({})", server.id, server.suffrage))
         .collect();
     let mut fields = vec![("State", outcome.tested_state.to_string())];
+    fields.extend(copy.network.clone().map(|name| ("Network", name)));
     fields.extend(outcome.backup_age.map(|age| ("Backup", age.to_string())));
     fields.push(("Servers", servers.join(", ")));
     for warning in &copy.warnings {

@@ -243,6 +243,7 @@ impl GateOutcome<'_> {
             outcome: self.status(),
             state_dir: state_dir.map(Path::to_string_lossy),
             state: self.tested_state.to_string(),
+            network: self.copy.network.as_deref(),
             built_from: self.copy.backup_use.as_ref(),
             backup_created: self.backup_age.map(|age| age.created),
             backup_age_seconds: self.backup_age.map(|age| age.seconds),

@@ -44,7 +44,11 @@ pub(super) fn summarize_state(copy: &StateCopy) -> String {
     };
     let servers = pluralize(members.servers.len() as u64, "server", "servers");
     let voters = pluralize(members.voters().count() as u64, "voter", "voters");
-    format!("{servers} ({voters}), {head}")
+    let summary = format!("{servers} ({voters}), {head}");
+    match &copy.network {
+        Some(network) => format!("network {}, {summary}", one_line(network)),
+        None => summary,
+    }
 }
 
 /// Describes the state under test, with `verify`'s warnings.

@@ -9,7 +9,7 @@ use crate::cli::render::text::{head_or_none, index_range, narrow_table, or_unrea
 use crate::cli::render::verbosity::Verbosity;
 use crate::generate::stored_role;
 use crate::raft::StableState;
-use crate::state::Node;
+use crate::state::{Node, common_network};
 
 const HEADER: [&str; 6] = ["SERVER", "ROLE", "TERM", "LOG", "LAST TERM", "UNSAFE HEAD"];
 /// The first column whose values are compared between servers.
@@ -30,6 +30,9 @@ pub(super) fn render(
         servers.len(),
         directory.display()
     ));
+    if let Some(network) = common_network(servers.iter().flat_map(|server| &server.network)) {
+        text += &paragraph(&format!("Network: {network}"));
+    }
     text += "\n";
 
     let mut rows: Vec<Vec<String>> = servers

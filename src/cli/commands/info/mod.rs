@@ -18,7 +18,7 @@ use crate::raft::{Index, Log};
 use crate::report::{Finding, Progress};
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
 use crate::state::entries::Entries;
-use crate::state::{CheckLevel, Node, ServerDirs, StateDir, read_committed};
+use crate::state::{CheckLevel, Node, ServerDirs, StateDir, read_committed, read_server_networks};
 
 const HELP: &str = "\
 Examples:
@@ -61,6 +61,8 @@ pub(crate) struct Options {
 /// The state of a server, and the last entries of its log.
 struct InspectedServer {
     node: Node,
+    /// The network that is recorded beside the server's directory.
+    network: Option<String>,
     last_entries: VecDeque<EntrySummary>,
     /// Whether the read came across corruption. Only `verify` can show that there is none.
     is_corrupt: bool,
@@ -101,9 +103,15 @@ impl Options {
                     .map_or(0, |metadata| metadata.len()),
             );
         }
-        dirs.iter()
-            .map(|dir| read_server(dir, max_entries, &bar))
-            .collect()
+        let mut servers = Vec::new();
+        for dir in dirs {
+            servers.push(read_server(dir, max_entries, &bar)?);
+        }
+        let networks = read_server_networks(servers.iter().map(|server| &server.node));
+        for (server, network) in servers.iter_mut().zip(networks) {
+            server.network = network;
+        }
+        Ok(servers)
     }
 
     fn render_text(&self, directory: &Path, servers: &[InspectedServer]) -> String {
@@ -152,6 +160,7 @@ fn read_server(
         || has_corrupt_freelist(&dir.log_path())
         || has_corrupt_freelist(&dir.stable_path());
     Ok(InspectedServer {
+        network: None,
         node,
         last_entries,
         is_corrupt,
@@ -194,10 +203,14 @@ fn summarize_entry(log: &Log<'_>) -> EntrySummary {
 
 fn json_output(servers: &[InspectedServer]) -> InfoOutput<'_> {
     let nodes = match servers {
-        [server] => vec![ServerInfo::new(&server.node, Some(&server.last_entries))],
+        [server] => vec![ServerInfo::new(
+            &server.node,
+            server.network.as_deref(),
+            Some(&server.last_entries),
+        )],
         _ => servers
             .iter()
-            .map(|server| ServerInfo::new(&server.node, None))
+            .map(|server| ServerInfo::new(&server.node, server.network.as_deref(), None))
             .collect(),
     };
     InfoOutput { nodes }

@@ -30,6 +30,9 @@ pub(super) fn render(server: &InspectedServer, verbosity: Verbosity) -> String {
     } = server;
     let servers = std::slice::from_ref(server);
     let mut text = corruption_warning(servers) + &summary_fields(node, Some(leadership_text(node)));
+    if let Some(network) = &server.network {
+        text += &field("Network", network);
+    }
     if let Some(writer) = Processes::local().find_writer([&*node.path]) {
         text += &field("In use by", &writer.to_string());
     }

@@ -42,6 +42,12 @@ pub(super) fn refusal_hint(
 ) -> Message {
     match remedy {
         RestoreRemedy::RepairFromLeader => other_leader_hint(),
+        RestoreRemedy::ChooseNetwork => format!(
+            "choose a backup of this network. `backups list` shows the network of each backup. If \
+             the chain was renamed, add --allow {}",
+            FindingId::RestoreOtherNetwork.code()
+        )
+        .into(),
         RestoreRemedy::ChooseChain(rename) => {
             let flags = match rename {
                 // Without the mapping, the servers would connect to the backup's cluster.

@@ -84,6 +84,9 @@ impl TextReport<'_> {
     fn header_section(&self) -> String {
         let mut text = result_line(self.headline.word, &self.headline.summary);
         text += &format!("Path: {}\n", one_line(&self.path.to_string_lossy()));
+        if let Some(network) = &self.report.network {
+            text += &format!("Network: {}\n", one_line(network));
+        }
         text += self.live_summary;
         if let Some(holder) = self.lock_holder {
             let dir = parent(&holder.store.path).to_string_lossy();

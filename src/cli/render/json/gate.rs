@@ -23,6 +23,9 @@ pub(crate) struct GateOutput<'a> {
     pub(crate) state_dir: Option<Cow<'a, str>>,
     /// A description of the tested state, such as "the sample cluster".
     pub(crate) state: String,
+    /// The network that the state records.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) network: Option<&'a str>,
     /// How the state was built, if the latest backup lacks a voter.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) built_from: Option<&'a BackupUse>,

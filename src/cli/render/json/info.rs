@@ -19,6 +19,8 @@ pub(crate) struct InfoOutput<'a> {
 pub(crate) struct ServerInfo<'a> {
     #[serde(flatten)]
     state: ServerState<'a>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    network: Option<&'a str>,
     last_term: Option<Term>,
     /// The number of entries of each type.
     entries_by_type: BTreeMap<String, u64>,
@@ -37,7 +39,11 @@ pub(crate) struct ServerInfo<'a> {
 }
 
 impl<'a> ServerInfo<'a> {
-    pub(crate) fn new(node: &'a Node, entries: Option<&'a VecDeque<EntrySummary>>) -> Self {
+    pub(crate) fn new(
+        node: &'a Node,
+        network: Option<&'a str>,
+        entries: Option<&'a VecDeque<EntrySummary>>,
+    ) -> Self {
         let mut entries_by_type = BTreeMap::new();
         for (type_byte, count) in &node.log.by_type {
             entries_by_type.insert(LogType::from_byte(*type_byte).to_string(), *count);
@@ -45,6 +51,7 @@ impl<'a> ServerInfo<'a> {
 
         ServerInfo {
             state: ServerState::new(node),
+            network,
             last_term: node.known_last().map(|(_, term)| term),
             entries_by_type,
             entries_by_form: node.known_log().map(|log| &log.forms),

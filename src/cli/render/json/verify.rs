@@ -22,6 +22,8 @@ use crate::verify::{
 #[derive(Serialize)]
 pub(crate) struct VerifyOutput<'a, Steps, Status> {
     state_dir: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    network: Option<&'a str>,
     verdict: Verdict,
     counts: Counts,
     /// The number of findings that `--ignore` removed.
@@ -52,6 +54,7 @@ pub(crate) fn verify_output<'a, Steps: Serialize, Status: Serialize>(
 ) -> VerifyOutput<'a, Steps, Status> {
     VerifyOutput {
         state_dir: path_string(state_dir),
+        network: report.network.as_deref(),
         verdict,
         counts: report.counts(),
         ignored: ignored_count,

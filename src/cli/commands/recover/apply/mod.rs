@@ -273,6 +273,14 @@ fn refusal_hint(refused_by: &[&str]) -> Message {
             "op-conductor-init explain runbooks/replace-server",
         );
     }
+    let other_network = FindingId::RestoreOtherNetwork.code();
+    if refused_by.contains(&other_network) {
+        return format!(
+            "check the plan file and the directory. If the chain was renamed, add --allow \
+             {other_network}"
+        )
+        .into();
+    }
     format!(
         "to keep these blocks, create a new plan with the inputs and options of this one, and with \
          --execution-rpc ID=URL for every server. To discard them, roll those clients back, and run \

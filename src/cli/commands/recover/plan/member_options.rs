@@ -13,6 +13,7 @@ use crate::cluster::{
 };
 use crate::raft::{Configuration, Server, Suffrage};
 use crate::recover::{Input, MemberChanges, Members};
+use crate::state::common_network;
 
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Members")]
@@ -53,7 +54,7 @@ pub(super) struct MemberOptions {
     members: Option<PathBuf>,
 
     /// Network to use if --members or --op-nodes lists several [default: the network that
-    /// contains the input servers]
+    /// the inputs name, or that contains their servers]
     #[arg(long, value_name = "NAME", requires = "network_file")]
     network: Option<String>,
 }
@@ -61,6 +62,10 @@ pub(super) struct MemberOptions {
 impl MemberOptions {
     pub(super) fn initial_leader(&self) -> Option<&str> {
         self.initial_leader.as_deref()
+    }
+
+    pub(super) fn network(&self) -> Option<&str> {
+        self.network.as_deref()
     }
 
     /// Returns the path and the content of `--members`. Call this only once, because the file can be
@@ -103,18 +108,29 @@ impl MemberOptions {
         Ok(Members::List(Configuration { servers }))
     }
 
-    /// Returns the members of `--network`, or by default of the network that contains the input
-    /// servers. Their Raft addresses are not validated.
+    /// Returns the members of `--network`, or by default of the network that the inputs name or
+    /// that contains their servers. Their Raft addresses are not validated.
     pub(super) fn select_network<'a>(
         &self,
         file: &'a MembersFile,
         inputs: &[Input],
     ) -> Result<&'a MemberList, MembersError> {
         let input_ids: Vec<&str> = inputs.iter().map(|input| input.facts.id.as_str()).collect();
-        match &self.network {
-            Some(network) => file.find_list_of_network(Some(network)),
-            None => file.find_list_of(&input_ids),
+        if let Some(network) = &self.network {
+            return file.find_list_of_network(Some(network));
         }
+        // Several networks can have the same ids. The recorded name is only a label, so a list
+        // with that name must also have one of the servers.
+        if let Some(recorded) = common_network(inputs.iter().flat_map(|input| &input.network))
+            && let Ok(list) = file.find_list_of_network(Some(&recorded))
+            && list
+                .servers
+                .iter()
+                .any(|server| input_ids.contains(&server.id.as_str()))
+        {
+            return Ok(list);
+        }
+        file.find_list_of(&input_ids)
     }
 }
 

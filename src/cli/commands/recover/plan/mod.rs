@@ -33,6 +33,7 @@ use crate::payload::Release;
 use crate::recover::{
     self, HeadChoice, Inputs, PlanOptions, PlanOutcome, PlanRemedy, SAFETY_CHECKS, WhichHead,
 };
+use crate::report::FindingId;
 
 const HELP: &str = "\
 Examples:
@@ -256,6 +257,7 @@ impl Options {
         options.clients = &addresses;
         options.check_leader_of = &self.inputs;
         options.release = self.release;
+        options.network = self.members.network();
         options.allow = &self.allow;
         Ok(recover::plan(inputs.list.clone(), &options)?)
     }
@@ -290,6 +292,11 @@ fn remedy_hint(remedy: &PlanRemedy) -> Message {
                 "op-conductor-init explain runbooks/replace-server",
             );
         }
+        PlanRemedy::ChooseNetwork => format!(
+            "pass only the state and the backups of the chain that you are recovering. If the chain \
+             was renamed, add --allow {}",
+            FindingId::RecoveryMixesNetworks.code()
+        ),
         PlanRemedy::ReplayBlocks { from } => format!(
             "send the blocks from index {from} on to the execution clients with `replay`, and run this \
              command again"

@@ -33,6 +33,9 @@ impl PlanReport<'_> {
         let file = &planned.file;
         let mut text = headline(planned, output);
         text += &paragraph(&file.coverage.summary);
+        if let Some(network) = &file.network {
+            text += &wrap("", 2, &format!("Network: {network}"));
+        }
         text += &wrap("", 2, &source_line(file));
         text += &match verbosity {
             Verbosity::Normal => {

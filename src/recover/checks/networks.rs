@@ -1,0 +1,48 @@
+//! Compares the names of the networks that the inputs and the destination of a recovery record.
+//! State without a name agrees with every name.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::recover::inputs::input::Input;
+use crate::recover::plan_file::PlanFile;
+use crate::report::{Finding, FindingId};
+
+/// Refuses inputs that name different networks, or another than the `requested` one (RECOVER-021).
+pub(crate) fn check_same_network(inputs: &[Input], requested: Option<&str>) -> Option<Finding> {
+    let mut paths_by_network: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
+    for input in inputs {
+        if let Some(network) = &input.network {
+            let paths = paths_by_network.entry(network).or_default();
+            paths.insert(input.path.display().to_string());
+        }
+    }
+    let (&first, _) = paths_by_network.first_key_value()?;
+    let message = if paths_by_network.len() > 1 {
+        let groups: Vec<String> = paths_by_network
+            .into_iter()
+            .map(|(network, paths)| format!("{network:?} ({})", Vec::from_iter(paths).join(", ")))
+            .collect();
+        format!(
+            "the inputs belong to different networks: {}",
+            groups.join(" and ")
+        )
+    } else {
+        let requested = requested.filter(|name| *name != first)?;
+        format!("the inputs belong to the network {first:?}, not to {requested:?}")
+    };
+    Some(Finding::error(FindingId::RecoveryMixesNetworks, message))
+}
+
+/// Refuses to apply `plan` to a directory of the network `destination` (GUARD-014). The name of any
+/// input passes, because the operator has accepted a difference between those for the plan.
+pub(crate) fn check_destination_network(plan: &PlanFile, destination: &str) -> Option<Finding> {
+    let planned = plan.network.as_deref()?;
+    let mut inputs = plan.inputs.iter();
+    if planned == destination || inputs.any(|input| input.network.as_deref() == Some(destination)) {
+        return None;
+    }
+    let message = format!(
+        "the plan is for the network {planned:?}, but the destination belongs to {destination:?}"
+    );
+    Some(Finding::error(FindingId::RestoreOtherNetwork, message))
+}
