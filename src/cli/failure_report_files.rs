@@ -55,11 +55,11 @@ fn write_reports(argv: &Argv<'_>, failure: &Failure, should_write: impl Fn(&Path
     let junit_paths = report_paths(argv, "--junit");
     for path in &junit_paths {
         if should_write(path) {
-            replace_report(
-                "--junit",
-                path,
-                junit::render(junit::failure_suite(name, failure)),
-            );
+            let mut suite = junit::failure_suite(name, failure);
+            if let Some(subject) = state_subject(argv) {
+                suite = junit::with_subject(suite, &subject);
+            }
+            replace_report("--junit", path, junit::render(suite));
         }
     }
     for path in &report_paths(argv, "--html") {
@@ -71,6 +71,20 @@ fn write_reports(argv: &Argv<'_>, failure: &Failure, should_write: impl Fn(&Path
             replace_report("--html", path, Ok(html::failure_page(name, failure)));
         }
     }
+}
+
+/// Returns the state directories of the command as the subject of a report. A URL in their place is
+/// left out, because it may hold a secret.
+fn state_subject(argv: &Argv<'_>) -> Option<String> {
+    let values = argv.values_of("--state-dir");
+    let paths: Vec<PathBuf> = values.into_iter().map(PathBuf::from).collect();
+    let may_be_url = paths
+        .iter()
+        .any(|path| path.to_string_lossy().contains([':', '@', '?']));
+    if paths.is_empty() || may_be_url {
+        return None;
+    }
+    Some(junit::subject_of_paths(&paths))
 }
 
 /// Returns the paths that were given for the report `flag`.

@@ -387,7 +387,7 @@ fn is_cluster_root(path: &Path, children: &[StateDir]) -> bool {
 
 /// Returns the member ids that the server in `directory` knows, or an empty list if they cannot be
 /// read.
-fn member_ids(directory: &Path) -> Vec<String> {
+pub(crate) fn member_ids(directory: &Path) -> Vec<String> {
     match read_any_configuration(directory) {
         Some(configuration) => configuration
             .servers

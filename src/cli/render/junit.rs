@@ -1,7 +1,7 @@
 //! Renders findings and failures as JUnit XML, for CI systems.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context;
 use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
@@ -100,6 +100,24 @@ pub(crate) fn with_verdict(mut suite: TestSuite, verdict: Verdict, reason: &str)
     suite
 }
 
+/// Prefixes the names of `suite` and of its classes with `subject`, such as a network. CI systems
+/// merge reports by these names, so the reports of different chains must not share them.
+pub(crate) fn with_subject(mut suite: TestSuite, subject: &str) -> TestSuite {
+    let subject = one_line(subject);
+    suite.name = format!("{subject}: {}", suite.name.as_str()).into();
+    for case in &mut suite.test_cases {
+        let class = case.classname.as_ref().map_or("", |class| class.as_str());
+        case.set_classname(format!("{subject}: {class}"));
+    }
+    suite
+}
+
+/// Returns the subject of a report on the state in `paths`, for state that names no network.
+pub(crate) fn subject_of_paths(paths: &[PathBuf]) -> String {
+    let names: Vec<_> = paths.iter().map(|path| path.to_string_lossy()).collect();
+    names.join(", ")
+}
+
 /// Returns the status of a test case that has this `verdict`.
 pub(crate) fn case_status(verdict: Verdict) -> TestCaseStatus {
     match verdict {
@@ -116,6 +134,11 @@ pub(crate) fn render(suite: TestSuite) -> anyhow::Result<String> {
 
 /// Writes a report with one suite.
 pub(crate) fn write(path: &Path, suite: TestSuite) -> Result<(), Failure> {
-    let xml = render(suite).map_err(Failure::new)?;
-    write_report("--junit", path, &xml)
+    write_all(path, vec![suite])
+}
+
+/// Writes a report with several suites.
+pub(crate) fn write_all(path: &Path, suites: Vec<TestSuite>) -> Result<(), Failure> {
+    let xml = to_xml("op-conductor-init", suites).context("--junit");
+    write_report("--junit", path, &xml.map_err(Failure::new)?)
 }

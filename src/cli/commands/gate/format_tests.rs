@@ -91,7 +91,7 @@ fn assert_formats_agree(outcome: &GateOutcome<'_>, exit_status: u8) {
     let [_, (_, failed_targets)] = github::outputs(outcome);
     assert_eq!(failed_targets.is_empty(), has_passed, "{headline}");
 
-    let xml = junit::render(outcome).unwrap();
+    let xml = junit::render(outcome, None).unwrap();
     let junit = quick_junit::Report::deserialize_from_str(&xml).unwrap();
     assert_eq!(junit.failures > 0, exit_status == 1, "{xml}");
     assert_eq!(junit.failures + junit.errors == 0, has_passed, "{xml}");
@@ -178,4 +178,27 @@ fn each_breaking_change_has_its_own_flag_and_the_reason_has_one_for_all() {
     let reason = reports[0].failure_reason().unwrap();
     assert!(reason.ends_with("--accept=metric:up,env:PORT"), "{reason}");
     assert!(!reports[0].upgrade_passed());
+}
+
+#[test]
+fn reports_name_the_network_or_else_the_state() {
+    let mut copy = sample_state();
+    let reports = [TargetReport::example(&boot(), &copy, &[], false)];
+    let state_dir = Some(std::path::Path::new("chains/a"));
+    let xml = junit::render(&outcome(&copy, &reports), state_dir).unwrap();
+    assert!(xml.contains("classname=\"chains/a: fork:new\""), "{xml}");
+
+    copy.network = Some("chain-a".to_owned());
+    let outcome = outcome(&copy, &reports);
+    let xml = junit::render(&outcome, state_dir).unwrap();
+    assert!(xml.contains("classname=\"chain-a: fork:new\""), "{xml}");
+    let json = serde_json::json!(outcome.json_output(None));
+    assert_eq!(json["network"], "chain-a");
+    for output in [
+        text::render(&outcome, Verbosity::Normal),
+        markdown::render(&outcome),
+        html::render(&outcome),
+    ] {
+        assert!(output.contains("chain-a"), "{output}");
+    }
 }

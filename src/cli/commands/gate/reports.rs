@@ -114,8 +114,8 @@ impl Options {
     fn write_reports(&self, outcome: &GateOutcome<'_>) {
         let mut errors = Vec::new();
         if let Some(path) = &self.junit {
-            let result =
-                junit::render(outcome).and_then(|xml| try_write_report("--junit", path, &xml));
+            let result = junit::render(outcome, self.state_dir())
+                .and_then(|xml| try_write_report("--junit", path, &xml));
             errors.extend(result.err());
         }
         if let Some(path) = &self.html {

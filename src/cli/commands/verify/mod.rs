@@ -1,6 +1,7 @@
 //! The `verify` command, which checks state files. Without an argument, it checks those of this
 //! host together with their running clusters. With a URL, it does the same as `status`.
 
+mod cluster_inputs;
 mod forecast;
 mod host_backups;
 mod html;
@@ -10,6 +11,7 @@ mod local_output;
 mod options;
 mod output;
 mod running_members;
+mod several_clusters;
 mod state_files;
 mod summary;
 mod text;
@@ -72,7 +74,8 @@ pub(crate) struct Options {
     /// State directory, backup or op-conductor URL to check. A state directory is one server's
     /// directory (<storage dir>/<server id>) or a directory that contains several. From a
     /// directory of backups, each member's latest backup is checked. Pass several to check copies
-    /// from several hosts as one cluster. By default, the files and the cluster of this host's
+    /// from several hosts as one cluster. Clusters without a common member, or of different
+    /// networks, are reported separately. By default, the files and the cluster of this host's
     /// op-conductors are checked
     #[arg(long, value_name = "DIR")]
     state_dir: Vec<PathBuf>,

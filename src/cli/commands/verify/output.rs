@@ -2,6 +2,9 @@
 
 use std::path::PathBuf;
 
+use quick_junit::TestSuite;
+use serde::Serialize;
+
 use super::html;
 use super::options::CheckOptions;
 use super::summary::{Headline, LiveState};
@@ -10,6 +13,7 @@ use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::actions::RenderedPlan;
 use crate::cli::render::cluster_status::{self, ClusterReport};
 use crate::cli::render::github::{self, CiFormat};
+use crate::cli::render::json::verify::VerifyOutput;
 use crate::cli::render::output::{print, print_json, print_workflow_commands};
 use crate::cli::render::output_file::write_report;
 use crate::cli::render::verbosity::Verbosity;
@@ -74,6 +78,38 @@ impl StateCheckOutcome<'_> {
             .map(|dir| dir.to_string_lossy())
             .collect();
         PathBuf::from(dirs.join(", "))
+    }
+
+    /// Returns the name by which CI reports tell this cluster from others: its network, or else the
+    /// `arguments` that hold it. The name of a selected backup would change with every run.
+    pub(super) fn subject(&self, arguments: &[PathBuf]) -> String {
+        match &self.report.network {
+            Some(network) => network.clone(),
+            None => junit::subject_of_paths(arguments),
+        }
+    }
+
+    /// Returns the JUnit suite for the cluster that was found in `arguments`.
+    pub(super) fn to_junit(&self, options: &CheckOptions, arguments: &[PathBuf]) -> TestSuite {
+        let suite = junit::verify_suite(&self.report, options.failing_severity());
+        let suite = junit::with_verdict(suite, self.verdict, &self.headline().summary);
+        junit::with_subject(suite, &self.subject(arguments))
+    }
+
+    /// Returns the JSON output, with `live` as the status of the running clusters.
+    pub(super) fn to_json<'a, Status: Serialize>(
+        &'a self,
+        live: &'a Status,
+    ) -> VerifyOutput<'a, RenderedPlan, Status> {
+        json::verify_output(
+            &self.displayed_path(),
+            &self.report,
+            self.volumes.as_deref(),
+            self.ignored_count,
+            &self.plan,
+            live,
+            self.verdict,
+        )
     }
 
     /// Returns the worst state that the running clusters report.
@@ -145,20 +181,18 @@ impl StateCheckOutcome<'_> {
     }
 }
 
-/// Writes the JUnit and HTML reports that were requested, and then prints the result.
+/// Writes the JUnit and HTML reports that were requested, and then prints the result. `arguments`
+/// are the paths as the operator named them.
 pub(super) fn write_outcome(
     options: &CheckOptions,
     format: CiFormat,
     outcome: &StateCheckOutcome<'_>,
+    arguments: &[PathBuf],
 ) -> Result<(), Failure> {
     let report = &outcome.report;
     let headline = outcome.headline();
     if let Some(file) = &options.junit {
-        let suite = junit::verify_suite(report, options.failing_severity());
-        junit::write(
-            file,
-            junit::with_verdict(suite, outcome.verdict, &headline.summary),
-        )?;
+        junit::write(file, outcome.to_junit(options, arguments))?;
     }
 
     set_quiet_report(report, &headline);
@@ -183,30 +217,28 @@ fn print_outcome(
 ) -> Result<(), Failure> {
     match format {
         CiFormat::Text => print(&outcome.to_text(verbosity)),
-        CiFormat::Json => print_json(&json::verify_output(
-            &outcome.displayed_path(),
-            &outcome.report,
-            outcome.volumes.as_deref(),
-            outcome.ignored_count,
-            &outcome.plan,
-            &cluster_status::to_json(outcome.clusters),
-            outcome.verdict,
-        )),
-        CiFormat::Github => {
-            let findings = &outcome.report.findings;
-            github::add_summary(&github::verify_summary(
-                headline.word,
-                &headline.summary,
-                findings,
-            ))?;
-            let mut annotations = github::finding_annotations(findings);
-            // Otherwise, the annotations of a failed step would not say why it failed.
-            if outcome.verdict != Verdict::Passed && outcome.report.counts().errors == 0 {
-                let title = format!("verify: {}", headline.word.as_str());
-                let reason = one_line(&headline.summary);
-                annotations += &github::render_annotations([(Severity::Error, title, reason)]);
-            }
-            print_workflow_commands(&annotations)
-        }
+        CiFormat::Json => print_json(&outcome.to_json(&cluster_status::to_json(outcome.clusters))),
+        CiFormat::Github => print_for_github(outcome, headline),
     }
+}
+
+/// Adds the job summary, and prints the annotations.
+pub(super) fn print_for_github(
+    outcome: &StateCheckOutcome<'_>,
+    headline: &Headline,
+) -> Result<(), Failure> {
+    let findings = &outcome.report.findings;
+    github::add_summary(&github::verify_summary(
+        headline.word,
+        &headline.summary,
+        findings,
+    ))?;
+    let mut annotations = github::finding_annotations(findings);
+    // Otherwise, the annotations of a failed step would not say why it failed.
+    if outcome.verdict != Verdict::Passed && outcome.report.counts().errors == 0 {
+        let title = format!("verify: {}", headline.word.as_str());
+        let reason = one_line(&headline.summary);
+        annotations += &github::render_annotations([(Severity::Error, title, reason)]);
+    }
+    print_workflow_commands(&annotations)
 }

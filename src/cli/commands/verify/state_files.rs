@@ -3,12 +3,15 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::host_backups::{are_separate_backups, sort_newest_first, verify_separately};
+use super::cluster_inputs::{ClusterInput, open_inputs, refuse_flags_for_one_cluster};
+use super::host_backups::{are_separate_backups, verify_separately};
 use super::input_errors::read_failure;
 use super::options::CheckOptions;
 use super::output::{StateCheckOutcome, write_outcome};
 use super::running_members::forecast_drains;
+use super::several_clusters::write_outcomes;
 use crate::backup::DirectoryUse;
+use crate::cli::args::expected::ExpectedCluster;
 use crate::cli::args::state_source::StateSource;
 use crate::cli::args::values;
 use crate::cli::commands::running_cluster::query_local_clusters;
@@ -97,77 +100,140 @@ pub(super) fn check(
     let expected = options.read_expected()?;
     let client_query = ClientQuery::start(options.clients.clients()?)?;
     // An unpacked backup is deleted when its source is dropped, so the sources live until the end.
-    let sources = open_sources(options, dirs)?;
-
-    // Gather the facts. The other queries need to know which servers the files belong to.
-    let has_separate_backups = are_separate_backups(&sources);
-    let files = if has_separate_backups {
-        verify_separately(&sources, options.release)
-    } else {
-        read_state(options, &sources)
-    };
-    let mut files = match files {
-        Ok(files) => files,
-        Err(failure) => {
-            if format == CiFormat::Text {
-                print_running_clusters(local)?;
-            }
-            return Err(failure);
-        }
-    };
-    let unmet_expectations = match &expected {
-        Some(expected) => expected.compare(&files)?,
-        None => Vec::new(),
-    };
-    let (host, host_check) = inspect_host(
+    let inputs = open_inputs(options, dirs)?;
+    let check = StateCheck {
         options,
-        &files.nodes,
-        &sources,
-        local.checked,
-        local.processes,
-    )?;
-    let clients = client_query.finish(&files)?;
-    let mut other_backup_count = 0;
-    if has_separate_backups {
-        // Each backup has been compared with its manifest.
-        other_backup_count = sources.len() - 1;
-    } else {
-        let usage = match host.lock_holder {
-            Some(_) => DirectoryUse::Running,
-            None => DirectoryUse::Unknown,
-        };
-        for source in &sources {
-            source.compare_with_manifest(usage, &mut files)?;
-        }
-    }
-
-    // Derive the findings, the forecast and the repair from them.
-    // A client may be ahead of separate backups, so it does not confirm their unsafe head.
-    let has_clients = !clients.is_empty() && !has_separate_backups;
-    let report = files.with_facts(ExternalFacts {
-        unmet_expectations,
-        host: host_check,
-        clients,
-    });
-    let state = CheckedState::new(report, &sources, host, has_clients);
-
-    // The peers of a stopped server are queried only to improve a repair. A preflight check never
-    // queries them, because the start of op-conductor waits for it.
-    let mut queried = local.checked.to_vec();
-    if state.report.counts().errors == 0 || options.preflight {
-        queried.retain(|conductor| conductor.pid.is_some());
-    }
-    let clusters = query_local_clusters(&queried, local.processes);
-    let state_dirs = sources
-        .iter()
-        .map(|source| source.display_path.clone())
-        .collect();
-    let outcome = StateCheckOutcome {
-        other_backup_count,
-        ..conclude(options, state, state_dirs, local, &clusters)
+        format,
+        expected: expected.as_ref(),
     };
-    write_outcome(options, format, &outcome)?;
+    let [input] = inputs.as_slice() else {
+        return check.run_separately(&inputs, local);
+    };
+    let (state, clusters) = check.gather(&input.sources, client_query, local)?;
+    let outcome = check.conclude(input, state, local, &clusters);
+    write_outcome(options, format, &outcome, &input.dirs)?;
     Ok(outcome.verdict)
+}
+
+/// The parts of a check that are the same for every cluster.
+struct StateCheck<'a> {
+    options: &'a CheckOptions,
+    format: CiFormat,
+    expected: Option<&'a ExpectedCluster>,
+}
+
+impl StateCheck<'_> {
+    /// Checks each of several clusters alone, and writes all requested output.
+    fn run_separately(
+        &self,
+        inputs: &[ClusterInput],
+        local: LocalConductors<'_>,
+    ) -> Result<Verdict, Failure> {
+        refuse_flags_for_one_cluster(self.options, inputs)?;
+        let mut states = Vec::new();
+        let mut running = Vec::new();
+        for input in inputs {
+            let checked = input.select_conductors(local.checked);
+            let own = LocalConductors {
+                checked: &checked,
+                ..local
+            };
+            let (state, clusters) =
+                self.gather(&input.sources, ClientQuery::start(Vec::new())?, own)?;
+            states.push(state);
+            running.push((checked, clusters));
+        }
+        let mut outcomes = Vec::new();
+        for ((input, state), (checked, clusters)) in inputs.iter().zip(states).zip(&running) {
+            let own = LocalConductors { checked, ..local };
+            outcomes.push(self.conclude(input, state, own, clusters));
+        }
+        write_outcomes(self.options, self.format, inputs, &outcomes)
+    }
+
+    /// Verifies the files of one cluster, and queries the running clusters that use them.
+    fn gather(
+        &self,
+        sources: &[StateSource],
+        client_query: ClientQuery,
+        local: LocalConductors<'_>,
+    ) -> Result<(CheckedState, Vec<ClusterReport>), Failure> {
+        let options = self.options;
+
+        // Gather the facts. The other queries need to know which servers the files belong to.
+        let has_separate_backups = are_separate_backups(sources);
+        let files = if has_separate_backups {
+            verify_separately(sources, options.release)
+        } else {
+            read_state(options, sources)
+        };
+        let mut files = match files {
+            Ok(files) => files,
+            Err(failure) => {
+                if self.format == CiFormat::Text {
+                    print_running_clusters(local)?;
+                }
+                return Err(failure);
+            }
+        };
+        let unmet_expectations = match self.expected {
+            Some(expected) => expected.compare(&files)?,
+            None => Vec::new(),
+        };
+        let (host, host_check) = inspect_host(
+            options,
+            &files.nodes,
+            sources,
+            local.checked,
+            local.processes,
+        )?;
+        let clients = client_query.finish(&files)?;
+        // Separate backups have been compared with their manifests already.
+        if !has_separate_backups {
+            let usage = match host.lock_holder {
+                Some(_) => DirectoryUse::Running,
+                None => DirectoryUse::Unknown,
+            };
+            for source in sources {
+                source.compare_with_manifest(usage, &mut files)?;
+            }
+        }
+
+        // Derive the findings, the forecast and the repair from them.
+        // A client may be ahead of separate backups, so it does not confirm their unsafe head.
+        let has_clients = !clients.is_empty() && !has_separate_backups;
+        let report = files.with_facts(ExternalFacts {
+            unmet_expectations,
+            host: host_check,
+            clients,
+        });
+        let state = CheckedState::new(report, sources, host, has_clients);
+
+        // The peers of a stopped server are queried only to improve a repair. A preflight check never
+        // queries them, because the start of op-conductor waits for it.
+        let mut queried = local.checked.to_vec();
+        if state.report.counts().errors == 0 || options.preflight {
+            queried.retain(|conductor| conductor.pid.is_some());
+        }
+        Ok((state, query_local_clusters(&queried, local.processes)))
+    }
+
+    /// Returns the outcome for the checked `state` of `input`.
+    fn conclude<'a>(
+        &self,
+        input: &ClusterInput,
+        state: CheckedState,
+        local: LocalConductors<'_>,
+        clusters: &'a [ClusterReport],
+    ) -> StateCheckOutcome<'a> {
+        let sources = input.sources.iter();
+        let state_dirs = sources.map(|source| source.display_path.clone()).collect();
+        let mut outcome = conclude(self.options, state, state_dirs, local, clusters);
+        if are_separate_backups(&input.sources) {
+            outcome.other_backup_count = input.sources.len() - 1;
+        }
+        outcome
+    }
 }
 
 /// Returns the outcome for the verified `files` of local op-conductors, whose `clusters` have
@@ -188,27 +254,6 @@ pub(super) fn conclude_local<'a>(
     });
     let state = CheckedState::new(report, &[], host, false);
     Ok(conclude(options, state, state_dirs, local, clusters))
-}
-
-/// Opens the directories, and unpacks those that are backups.
-fn open_sources(options: &CheckOptions, dirs: &[PathBuf]) -> Result<Vec<StateSource>, Failure> {
-    let mut sources = Vec::new();
-    for dir in dirs {
-        sources.extend(StateSource::open_each_host(dir)?);
-    }
-    if dirs.len() > 1 && are_separate_backups(&sources) {
-        sort_newest_first(&mut sources);
-    }
-    if options.preflight && sources.iter().any(StateSource::is_unpacked) {
-        let error = anyhow::anyhow!(
-            "--preflight cannot be used with a backup, because op-conductor does not start from \
-             one"
-        );
-        return Err(
-            Failure::new(error).hint("give the server's state directory, or remove --preflight")
-        );
-    }
-    Ok(sources)
 }
 
 /// Reads and verifies the state of all `sources`.
