@@ -70,7 +70,7 @@ pub(crate) enum VoteEvidence {
     ForOther(Term),
     /// No member has the candidate's address. op-conductor advertises a resolved IP address, so
     /// this is normal if the members are listed by host name.
-    ForUnlistedAddress(Term),
+    ForUnlistedAddress,
     NoVote(Term),
     Unreadable,
 }
@@ -89,7 +89,7 @@ pub(crate) fn vote_evidence(node: &Node) -> VoteEvidence {
     match candidate {
         Some(id) if id == node.id => VoteEvidence::ForItself(term),
         Some(_) => VoteEvidence::ForOther(term),
-        None => VoteEvidence::ForUnlistedAddress(term),
+        None => VoteEvidence::ForUnlistedAddress,
     }
 }
 

@@ -29,7 +29,7 @@ pub(super) fn render(server: &InspectedServer, verbosity: Verbosity) -> String {
         node, last_entries, ..
     } = server;
     let servers = std::slice::from_ref(server);
-    let mut text = corruption_warning(servers) + &summary_fields(node, Some(leadership_text(node)));
+    let mut text = corruption_warning(servers) + &summary_fields(node);
     if let Some(network) = &server.network {
         text += &field("Network", network);
     }
@@ -65,27 +65,22 @@ pub(super) fn render(server: &InspectedServer, verbosity: Verbosity) -> String {
 
 /// Renders the main fields of a server and its members, without its log entries.
 pub(crate) fn overview(node: &Node) -> String {
-    // Raft records a vote with the resolved address, which no member has in a cluster with DNS names.
-    let leadership = match vote_evidence(node) {
-        VoteEvidence::ForUnlistedAddress(_) => None,
-        _ => Some(leadership_text(node)),
-    };
-    let mut text = summary_fields(node, leadership);
+    let mut text = summary_fields(node);
     if let Some(members) = node.members() {
         text += &format!("\n{}", member_table(&members.configuration));
     }
     text
 }
 
-/// Renders the fields that are always shown. `leadership` is shown only for a member that has run.
-fn summary_fields(node: &Node, leadership: Option<String>) -> String {
+/// Renders the fields that are always shown.
+fn summary_fields(node: &Node) -> String {
     let mut text = field("Server", &format!("{} ({})", node.id, node.path.display()));
     let role = stored_role(node);
     text += &field("Role", &role_text(&role));
     // In a renamed copy, the name of the directory does not show whose vote this is.
     if node.has_been_used()
         && matches!(role, StoredRole::Member(_))
-        && let Some(leadership) = leadership
+        && let Some(leadership) = leadership_text(node)
     {
         text += &field("Leadership", &leadership);
     }
@@ -202,8 +197,8 @@ fn role_text(role: &StoredRole) -> String {
     }
 }
 
-/// Describes what the last vote of used state shows about the leader.
-fn leadership_text(node: &Node) -> String {
+/// Describes what the last vote of used state shows about the leader, if it shows anything.
+fn leadership_text(node: &Node) -> Option<String> {
     let evidence = match vote_evidence(node) {
         VoteEvidence::ForItself(term) => {
             format!(
@@ -216,13 +211,12 @@ fn leadership_text(node: &Node) -> String {
         VoteEvidence::NoVote(term) => {
             format!("not the leader of term {term}, because it has not voted in that term.")
         }
-        VoteEvidence::ForUnlistedAddress(term) => format!(
-            "unknown, because no member is listed with the address of the last vote. If that is \
-             this server's address, it was a candidate in term {term}, but a vote is not a win."
-        ),
+        // Raft records a vote with the resolved address, which no member has in a cluster with DNS
+        // names.
+        VoteEvidence::ForUnlistedAddress => return None,
         VoteEvidence::Unreadable => "unknown, because the last vote is unreadable.".to_owned(),
     };
-    format!("{evidence} Run `status` for the current leader.")
+    Some(format!("{evidence} Run `status` for the current leader."))
 }
 
 /// Returns the candidate of the last vote: its id, or its address if it is not a member.
