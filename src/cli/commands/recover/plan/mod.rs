@@ -302,7 +302,8 @@ fn remedy_hint(remedy: &PlanRemedy) -> Message {
              command again"
         ),
         PlanRemedy::CatchUpClients => {
-            "first bring the execution clients that are behind to the planned head. If they come \
+            "first check that the inputs are the state or the backups of this chain. If they are, \
+             bring the execution clients that are behind to the planned head. If those come \
              from older snapshots, see `explain runbooks/disaster-recovery#recover-from-a-lost-site`"
                 .to_owned()
         }
