@@ -90,6 +90,7 @@ mod salvage;
 mod schemas;
 mod script_compatibility;
 mod service_user;
+mod several_chains;
 mod slow_volume;
 mod snapshot_command;
 mod snapshot_formats;
