@@ -25,7 +25,8 @@ fn user_documents() -> Vec<PathBuf> {
 fn invocations(document: &str) -> Vec<Vec<String>> {
     let text = document
         .replace("\\\n", " ")
-        .replace("\"$server\"", "sequencer-1");
+        .replace("\"$server\"", "sequencer-1")
+        .replace("$chain", "chain-a");
     let code_lines = text.split("```").skip(1).step_by(2).flat_map(str::lines);
 
     let mut invocations = Vec::new();

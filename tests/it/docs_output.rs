@@ -542,3 +542,59 @@ fn only_timestamps_are_masked() {
         "block 20271224 in .replaced-20260131-235959 at 2026-01-31 23:59:59"
     );
 }
+
+/// Returns a host with the layout of the guide "Several chains", before any state is generated.
+fn host_with_two_chains(guide: &Document) -> Host {
+    let (_, rest) = guide.text.split_once("```toml\n").unwrap();
+    let mut config = rest.split_once("```").unwrap().0.to_owned();
+    let host = Host::new();
+    for chain in ["chain-a", "chain-b"] {
+        for id in [1, 2, 3].map(|number| format!("{chain}-{number}")) {
+            config += &format!("[sequencers.{id}]\nraft_addr = '{id}.example:50050'\n");
+        }
+        let dir = host.path("chains").join(chain);
+        fs::create_dir_all(&dir).unwrap();
+        fs::write(dir.join("head.json"), BLOCK_101).unwrap();
+        let settings = "OP_CONDUCTOR_RAFT_TRAILING_LOGS=20480\n";
+        fs::write(dir.join("settings.env"), settings).unwrap();
+    }
+    fs::write(host.path("config.toml"), config).unwrap();
+    host
+}
+
+#[test]
+fn commands_of_the_guide_for_several_chains_work() {
+    let mut guide = Document::open("docs/guides/several-chains.md");
+    let host = host_with_two_chains(&guide);
+    guide.run(&host, "op-conductor-init generate", 0);
+    for chain in ["chain-a", "chain-b"] {
+        let state = format!("chains/{chain}/raft-state");
+        host.prepare(&["backup", &state, &format!("backups/{chain}")]);
+    }
+    guide.run(&host, "backups prune", 0);
+
+    // The sample block is older than the limit.
+    host.run_shell(&guide.next_example("--max-age").commands)
+        .expect_exit(1)
+        .expect_in_stdout("problems in 2 of 2 directories");
+
+    // Without Docker, `gate` still reads the backup and the settings. tests/oracle runs its checks.
+    #[cfg(feature = "gate")]
+    for (fragment, chain) in [("--upgrade", "chain-a"), ("--checks none", "chain-b")] {
+        let command = guide.next_example(fragment).commands;
+        let socket = host.path("no-docker.sock");
+        let script = format!(
+            "chain={chain}; DOCKER_HOST=unix://{} {command}",
+            socket.display()
+        );
+        host.run_shell(&script)
+            .expect_exit(2)
+            .expect_in_stdout("INCOMPLETE")
+            .expect_in_stdout(&format!("network {chain}"));
+    }
+
+    host.run_shell(&guide.next_example("backups/* --format prometheus").commands)
+        .expect_exit(0)
+        .expect_in_stdout("op_conductor_init_backups{directory=\"backups/chain-b\"} 1");
+    guide.finish();
+}
