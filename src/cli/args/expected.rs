@@ -32,6 +32,22 @@ pub(crate) struct ExpectedMembers {
 }
 
 impl ExpectedMembers {
+    /// Fails if the verified state records another network than `--network`. The members cannot show
+    /// that, because chains can have the same ids and addresses.
+    fn refuse_other_network(&self, report: &Report) -> Result<(), Failure> {
+        if let (Some(recorded), Some(requested)) = (&report.network, &self.network)
+            && recorded != requested
+        {
+            let error =
+                anyhow!("this state belongs to the network {recorded:?}, not to {requested:?}");
+            return Err(Failure::refused(error).hint(
+                "check the path and --network. If the chain was renamed, change the name in \
+                 cluster.json",
+            ));
+        }
+        Ok(())
+    }
+
     /// Returns the expected members of the running cluster that has the servers `ids`.
     ///
     /// `listed_network` is the cluster's name in the file of `--members`. Without `--network`, it
@@ -85,6 +101,7 @@ impl ExpectedCluster {
     pub(crate) fn compare(&self, report: &Report) -> Result<Vec<Finding>, Failure> {
         match self {
             ExpectedCluster::Members(members) => {
+                members.refuse_other_network(report)?;
                 compare_members(&members.file, members.network.as_deref(), &report.nodes)
                     .map_err(|error| members_file::to_failure(FLAG, &members.path, error))
             }

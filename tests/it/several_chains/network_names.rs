@@ -89,6 +89,16 @@ fn different_names_in_one_cluster_or_one_backup_directory_are_a_warning() {
 }
 
 #[test]
+fn verify_fails_for_state_of_another_network_than_the_expected_one() {
+    let chains = twin_chains();
+    let dir = chains.path();
+    for (state, exit_code) in [("one", 0), ("unnamed", 0), ("two", 1)] {
+        let line = format!("verify {state} --expect one/cluster.json --network one");
+        run_line(dir, &line).expect_exit(exit_code);
+    }
+}
+
+#[test]
 fn restore_refuses_the_backup_of_another_network() {
     let chains = twin_chains();
     let dir = chains.path();
