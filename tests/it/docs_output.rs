@@ -21,6 +21,7 @@ use tempfile::TempDir;
 use crate::common::command::run_in;
 use crate::common::output::{Capture, RunOutput};
 use crate::common::program::launcher;
+use crate::common::simulated_cluster::{Layout, Process, SimulatedCluster, World};
 use crate::common::state::{V3_PAYLOAD_PATH, append_log_entry, put_store_value};
 use crate::common::temp_dir;
 use crate::fixtures::execution_client::start_execution_client;
@@ -543,15 +544,41 @@ fn only_timestamps_are_masked() {
     );
 }
 
-/// Returns a host with the layout of the guide "Several chains", before any state is generated.
-fn host_with_two_chains(guide: &Document) -> Host {
+/// Starts a healthy cluster with the servers `CHAIN-1` to `CHAIN-3`. Also returns their tables for
+/// config.toml.
+fn start_chain(chain: &str) -> (SimulatedCluster, String) {
+    let mut world = World::new(1_000, 100_000);
+    let indexes = [1, 2, 3].map(|number| world.add_server(&format!("{chain}-{number}")));
+    world.form_cluster(&indexes);
+    world.activate_cluster(0);
+    world.advance(10_000);
+    let cluster = SimulatedCluster::start(world, Layout::SeparateHosts);
+    let servers = cluster.state().world.servers.clone();
+
+    let mut tables = String::new();
+    for (index, server) in servers.iter().enumerate() {
+        tables += &format!(
+            "[sequencers.{}]\nraft_addr = '{}'\nconductor_rpc_url = '{}'\nnode_rpc_url = '{}'\n",
+            server.id,
+            server.raft_address,
+            cluster.url(Process::Conductor(index)),
+            cluster.url(Process::Node(index)),
+        );
+    }
+    (cluster, tables)
+}
+
+/// Returns a host with the layout of the guide "Several chains", before any state is generated, and
+/// the clusters that its config.toml lists.
+fn host_with_two_chains(guide: &Document) -> (Host, Vec<SimulatedCluster>) {
+    let mut clusters = Vec::new();
     let (_, rest) = guide.text.split_once("```toml\n").unwrap();
     let mut config = rest.split_once("```").unwrap().0.to_owned();
     let host = Host::new();
     for chain in ["chain-a", "chain-b"] {
-        for id in [1, 2, 3].map(|number| format!("{chain}-{number}")) {
-            config += &format!("[sequencers.{id}]\nraft_addr = '{id}.example:50050'\n");
-        }
+        let (cluster, tables) = start_chain(chain);
+        clusters.push(cluster);
+        config += &tables;
         let dir = host.path("chains").join(chain);
         fs::create_dir_all(&dir).unwrap();
         fs::write(dir.join("head.json"), BLOCK_101).unwrap();
@@ -559,18 +586,27 @@ fn host_with_two_chains(guide: &Document) -> Host {
         fs::write(dir.join("settings.env"), settings).unwrap();
     }
     fs::write(host.path("config.toml"), config).unwrap();
-    host
+    (host, clusters)
 }
 
 #[test]
 fn commands_of_the_guide_for_several_chains_work() {
     let mut guide = Document::open("docs/guides/several-chains.md");
-    let host = host_with_two_chains(&guide);
+    let (host, _clusters) = host_with_two_chains(&guide);
+
+    // `generate` precedes the start of a chain, and refuses if it finds the op-nodes sequencing.
+    let config_path = host.path("config.toml");
+    let config = fs::read_to_string(&config_path).unwrap();
+    let without_urls = config.lines().filter(|line| !line.contains("_rpc_url"));
+    fs::write(&config_path, Vec::from_iter(without_urls).join("\n")).unwrap();
     guide.run(&host, "op-conductor-init generate", 0);
+    fs::write(&config_path, config).unwrap();
+
     for chain in ["chain-a", "chain-b"] {
         let state = format!("chains/{chain}/raft-state");
         host.prepare(&["backup", &state, &format!("backups/{chain}")]);
     }
+    guide.run(&host, "op-conductor-init status", 0);
     guide.run(&host, "backups prune", 0);
 
     // The sample block is older than the limit.
@@ -595,6 +631,8 @@ fn commands_of_the_guide_for_several_chains_work() {
 
     host.run_shell(&guide.next_example("backups/* --format prometheus").commands)
         .expect_exit(0)
+        .expect_in_stdout("cluster_state{cluster=\"chain-a\",state=\"healthy\"} 1")
+        .expect_in_stdout("cluster_state{cluster=\"chain-b\",state=\"healthy\"} 1")
         .expect_in_stdout("op_conductor_init_backups{directory=\"backups/chain-b\"} 1");
     guide.finish();
 }
