@@ -3,10 +3,9 @@
 //! A follower whose op-node receives no blocks gets them from its watcher, and so looks healthy.
 //! Nodes outside the cluster have no such source, so the operator must be told.
 
+use crate::payload::is_within_gossip_window;
 use crate::rpc::responses::BlockInfo;
 
-/// The greatest age of a client's head from which a replay supplies current blocks.
-const MAX_HEAD_AGE_SECONDS: i64 = 30;
 /// The time for which the watcher supplies current blocks before it reports that.
 const MIN_SUPPLY_SECONDS: i64 = 30;
 
@@ -21,17 +20,12 @@ impl BlockSupply {
     /// Records a replay on top of `old_head` that has ended at the time `now`. Returns whether the
     /// watcher is replacing gossip, and is not just closing the gap of an outage.
     pub(super) fn record(&mut self, old_head: &BlockInfo, now: i64) -> bool {
-        if !is_current(old_head, now) {
+        if !is_within_gossip_window(old_head.timestamp, now) {
             self.since = None;
             return false;
         }
         now.saturating_sub(*self.since.get_or_insert(now)) >= MIN_SUPPLY_SECONDS
     }
-}
-
-/// Returns whether gossip should have brought the blocks that follow `head` at the time `now`.
-pub(super) fn is_current(head: &BlockInfo, now: i64) -> bool {
-    now.saturating_sub(head.timestamp) <= MAX_HEAD_AGE_SECONDS
 }
 
 #[cfg(test)]

@@ -43,6 +43,7 @@ use super::history::{History, StandDownReason, block_time};
 use super::posting::{Outcome, Posting};
 use super::situation::{Examination, Situation, find_newer_format};
 use super::{Obstacle, Replay};
+use crate::payload::is_within_gossip_window;
 use crate::rpc::responses::BlockInfo;
 use crate::state::raft_chain::{RaftChain, Trace};
 use crate::state::watcher::watcher_record::{Activity, Protection, watched_server_id};
@@ -359,7 +360,8 @@ impl Watcher<'_> {
             self.log.note_catch_up(&situation.client_head);
             // Without this pause, a watcher would supply blocks almost as promptly as gossip, and
             // `member` could not see that the leader publishes nothing.
-            if gossip::is_current(&situation.client_head, Timestamp::now().as_second()) {
+            let now = Timestamp::now().as_second();
+            if is_within_gossip_window(situation.client_head.timestamp, now) {
                 self.next_pass = self.next_pass.max(Instant::now() + MAX_PASS_INTERVAL);
             }
         }
