@@ -3,6 +3,7 @@
 mod applied_state;
 mod apply_plan;
 mod backup_inputs;
+mod catch_up;
 mod collected_inputs;
 mod head_choice;
 mod member_changes;

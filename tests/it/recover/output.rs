@@ -101,6 +101,23 @@ fn collect_and_apply_print_their_result_first() {
 }
 
 #[test]
+fn replay_is_printed_only_for_a_cluster_with_followers() {
+    for (flags, has_followers) in [(&[][..], true), (&["--remove", "b,c"], false)] {
+        let stopped = StoppedCluster::new();
+        let state = stopped.state_dir();
+        let plan = stopped.path("plan.json");
+        let args = [&["recover", "plan", state, "--output", &plan], flags].concat();
+        let planned = stopped.run(&args).expect_exit(0).single_line();
+        assert_eq!(planned.contains("`replay`"), has_followers, "{planned}");
+
+        let output = stopped.run(&["recover", "apply", &plan, state]);
+        let applied = output.expect_exit(0).single_line();
+        assert_eq!(applied.contains("replay --yes"), has_followers, "{applied}");
+        assert!(applied.contains("replay --watch"), "{applied}");
+    }
+}
+
+#[test]
 fn plan_matches_its_schema_and_planning_changes_nothing() {
     let stopped = StoppedCluster::new();
     let before = read_file_tree(&stopped.state);

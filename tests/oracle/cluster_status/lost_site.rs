@@ -125,7 +125,8 @@ pub(super) fn check_runbook(cluster: LocalCluster) {
     site.run(WORK_SERVER, plan).expect_exit(0);
     for server in SERVERS {
         let apply = apply.replace(&server_id(0), &server_id(server));
-        site.run(server, &apply).expect_exit(0);
+        let output = site.run(server, &apply).expect_exit(0);
+        assert_prints_commands(&output, [replay, status]);
     }
 
     // Start, and replay again.
@@ -151,6 +152,14 @@ fn commands_of<'a, const COUNT: usize>(runbook: &'a str, heading: &str) -> [&'a 
     commands
         .try_into()
         .unwrap_or_else(|commands| panic!("{heading} has other commands: {commands:?}"))
+}
+
+/// Asserts that the next steps in `output` end with these commands of the runbook.
+fn assert_prints_commands(output: &RunOutput, commands: [&str; 2]) {
+    let lines = output.stdout.lines().map(str::trim);
+    let printed = Vec::from_iter(lines.filter(|line| line.starts_with("op-conductor-init ")));
+    let expected = commands.map(|command| command.trim().trim_start_matches("sudo "));
+    assert!(printed.ends_with(&expected), "{output}");
 }
 
 /// Returns the id that the runbook uses for the server with this zero-based index.

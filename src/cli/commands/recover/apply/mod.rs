@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
 use clap::ArgGroup;
+use jiff::Timestamp;
 
 use crate::cli::args::clients::resolve_clients;
 use crate::cli::args::secret::Secret;
@@ -22,7 +23,7 @@ use crate::cli::render::shell::{CLIENTS_NOTE, apply_notes, member_list_flags, pl
 use crate::cli::render::text::name_list;
 use crate::durable::{Presence, presence, read_input};
 use crate::recover::{
-    self, APPLY_GUARDS, ApplyOptions, ApplyOutcome, Destination, FormatError, PlanFile,
+    self, APPLY_GUARDS, ApplyOptions, ApplyOutcome, CatchUp, Destination, FormatError, PlanFile,
 };
 use crate::report::FindingId;
 use crate::state::RunMode;
@@ -117,6 +118,7 @@ struct ApplyReport<'a> {
     applied: &'a ApplyOutcome,
     /// The value of `--state-dir` or `--output-dir`.
     directory: &'a Path,
+    catch_up: CatchUp,
 }
 
 impl Options {
@@ -154,6 +156,7 @@ impl Options {
             plan: &plan,
             applied: &applied,
             directory,
+            catch_up: CatchUp::predict(&plan, Timestamp::now()),
         };
         set_quiet_findings(&applied.findings, "");
         self.print_notices(&outcome);

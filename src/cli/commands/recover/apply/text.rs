@@ -7,7 +7,7 @@ use crate::cli::render::replacement_notices::undo_command;
 use crate::cli::render::text::{
     ResultWord, narrow_table, paragraph, pluralize, result_line, shell_quote_path,
 };
-use crate::recover::ServerOutcome;
+use crate::recover::{CatchUp, ServerOutcome};
 use crate::report::Severity;
 
 /// Renders the result, the effect on each server, and the next steps.
@@ -132,13 +132,32 @@ fn remaining_steps(options: &Options, outcome: &ApplyReport<'_>) -> Vec<NextStep
         )));
     }
 
-    steps.push(
-        NextStep::new(format!(
-            "When the plan is applied to every member, start every op-conductor with \
-         --raft.bootstrap=false. Server {} must be running for the first election.",
-            outcome.plan.leader
-        ))
-        .with_command("op-conductor-init status --wait 1m".to_owned()),
-    );
+    steps.extend(start_steps(&outcome.plan.leader, outcome.catch_up));
+    steps
+}
+
+/// Returns the steps that lead from the written state to a healthy cluster with its watchers.
+fn start_steps(leader: &str, catch_up: CatchUp) -> Vec<NextStep> {
+    let mut steps = vec![NextStep::new(format!(
+        "When the plan is applied to every member, start every op-conductor with \
+         --raft.bootstrap=false. Server {leader} must be running for the first election. If \
+         op-batcher is stopped, start it as soon as a sequencer is active."
+    ))];
+    let mut check = "Check the cluster.".to_owned();
+    if catch_up == CatchUp::Replay {
+        steps.push(
+            NextStep::new(
+                "Replay the new Raft log on every host, because gossip does not bring the first \
+                 blocks to the followers. --yes confirms that no other sequencer is active.",
+            )
+            .with_command("op-conductor-init replay --yes".to_owned()),
+        );
+        check += " While a follower is behind, repeat the replay.";
+    }
+    steps.push(NextStep::new(check).with_command("op-conductor-init status --wait 1m".to_owned()));
+    steps.push(NextStep::new(
+        "Start the watcher (`replay --watch`) on each host where it is not running. After a \
+         rollback, wait until the new branch is higher than the discarded one.",
+    ));
     steps
 }

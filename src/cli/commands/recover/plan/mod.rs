@@ -13,6 +13,7 @@ use std::path::PathBuf;
 use anyhow::anyhow;
 use clap::builder::PossibleValuesParser;
 use clap::{ArgGroup, ValueEnum};
+use jiff::Timestamp;
 
 use self::member_options::MemberOptions;
 use super::output_file;
@@ -31,7 +32,8 @@ use crate::cli::render::verbosity::Verbosity;
 use crate::durable::{Presence, presence};
 use crate::payload::Release;
 use crate::recover::{
-    self, HeadChoice, Inputs, PlanOptions, PlanOutcome, PlanRemedy, SAFETY_CHECKS, WhichHead,
+    self, CatchUp, HeadChoice, Inputs, PlanOptions, PlanOutcome, PlanRemedy, SAFETY_CHECKS,
+    WhichHead,
 };
 use crate::report::FindingId;
 
@@ -187,6 +189,7 @@ impl Options {
             inputs: &inputs.list,
             output,
             allowed_ids: &self.allow,
+            catch_up: CatchUp::predict(&planned.file, Timestamp::now()),
         };
         self.format.print(
             || report.render(self.verbosity()),

@@ -9,7 +9,7 @@ use crate::cli::render::text::{name_list, shell_quote, shell_quote_path};
 use crate::cli::render::verbosity::Verbosity;
 use crate::clients::{ClientFit, ObservedClient, ROLLBACK_RUNBOOK, Rollback};
 use crate::raft::Suffrage;
-use crate::recover::{PlanFile, PlanOutcome};
+use crate::recover::{CatchUp, PlanFile, PlanOutcome};
 use crate::report::group_by_key;
 use crate::text::flag_with_value;
 
@@ -17,6 +17,7 @@ use crate::text::flag_with_value;
 pub(super) fn plan_steps(
     planned: &PlanOutcome,
     output: Option<&Path>,
+    catch_up: CatchUp,
     verbosity: Verbosity,
 ) -> Vec<NextStep> {
     let file = &planned.file;
@@ -34,9 +35,7 @@ pub(super) fn plan_steps(
     steps.extend(unchecked_clients_step(file, &planned.clients));
     steps.extend(rollback_step(file, &planned.rollbacks));
     steps.push(apply_step(file, &plan_path));
-    steps.push(
-        start_step(file, verbosity).with_command("op-conductor-init status --wait 1m".to_owned()),
-    );
+    steps.push(start_step(file, catch_up, verbosity));
 
     // A cluster needs three servers to tolerate a failure.
     if file.members.len() < file.members_before.len().min(3) {
@@ -130,8 +129,9 @@ fn apply_step(file: &PlanFile, plan_path: &str) -> NextStep {
     ))
 }
 
-/// Returns the step that starts the cluster, with a warning if it has a single voter.
-fn start_step(file: &PlanFile, verbosity: Verbosity) -> NextStep {
+/// Returns the step that starts the cluster, with a warning if it has a single voter. The step
+/// only names what follows the start, so that the plan fits on one screen.
+fn start_step(file: &PlanFile, catch_up: CatchUp, verbosity: Verbosity) -> NextStep {
     let leader = &file.leader;
     let mut instruction = format!(
         "Start every op-conductor with --raft.bootstrap=false. Server {leader} must be running \
@@ -143,6 +143,15 @@ fn start_step(file: &PlanFile, verbosity: Verbosity) -> NextStep {
              --initial-leader."
         );
     }
+    instruction += match catch_up {
+        CatchUp::Unaided => {
+            " Then check the cluster and start the watchers, as `recover apply` shows."
+        }
+        CatchUp::Replay => {
+            " Then run `replay` on every host, check the cluster and start the watchers, as \
+             `recover apply` shows."
+        }
+    };
     let voters = file
         .members
         .iter()

@@ -10,7 +10,7 @@ use crate::cli::render::findings::{findings_text, findings_with_accepted_risks};
 use crate::cli::render::next_steps::next_steps;
 use crate::cli::render::text::{ResultWord, name_list, paragraph, result_line, wrap};
 use crate::cli::render::verbosity::Verbosity;
-use crate::recover::{Input, PlanFile, PlanOutcome, PlannedHead};
+use crate::recover::{CatchUp, Input, PlanFile, PlanOutcome, PlannedHead};
 use crate::report::Severity;
 
 /// Everything that the text shows about a plan.
@@ -21,6 +21,7 @@ pub(super) struct PlanReport<'a> {
     pub output: Option<&'a Path>,
     /// The values of `--allow`.
     pub allowed_ids: &'a [String],
+    pub catch_up: CatchUp,
 }
 
 impl PlanReport<'_> {
@@ -45,7 +46,7 @@ impl PlanReport<'_> {
             Verbosity::Verbose => self.tables() + &findings_text(&planned.findings),
         };
         if self.is_accepted() {
-            text += &next_steps(&plan_steps(planned, output, verbosity));
+            text += &next_steps(&plan_steps(planned, output, self.catch_up, verbosity));
         }
         text
     }
