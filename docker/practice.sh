@@ -112,17 +112,54 @@ remove_cluster() {
     echo "The practice cluster is removed."
 }
 
-# A service that was stopped stays stopped, as it does after a real reboot.
-cut_power_of_cluster() {
-    local services
+check_cluster_is_healthy() {
     echo "Checking that the cluster is healthy"
     if ! op_conductor_init status --wait 1m >/dev/null 2>&1; then
         refuse "the practice cluster is not healthy" "run: docker/test.sh op-conductor-init status"
     fi
+}
+
+# A service that was stopped stays stopped, as it does after a real reboot.
+cut_power_of_cluster() {
+    local services
+    check_cluster_is_healthy
     mapfile -t services < <(docker compose ps --services --status running | grep -E '^(sequencer|replay)-')
     echo "Cutting the power after the next few blocks"
     cut_power "${services[@]}"
     echo "The power is back. Every execution client lost block $((${LOST_BLOCK% *})) (${LOST_BLOCK#* }), among others."
+}
+
+snapshot_clients() {
+    check_cluster_is_healthy
+    copy_client_databases snapshot
+    # A backup that follows then has blocks that the snapshots lack.
+    wait_for_blocks "$LOST_BLOCK_COUNT"
+    echo "Every execution client has a snapshot."
+}
+
+# Destroys the servers, and takes steps 1 and 2 of "Recover from a lost site" in docs/runbooks/disaster-recovery.md.
+lose_site() {
+    local client node
+    for client in "${CLIENTS_OF_CHAIN[@]}"; do
+        [ -d "chain/$client.snapshot" ] || refuse "$client has no snapshot" "run: docker/test.sh snapshot-clients"
+    done
+    if ! compgen -G 'work/backups/raft-backup-*' >/dev/null; then
+        refuse "there is no backup" "run: docker/test.sh op-conductor-init backup raft-state/sequencer-1 backups --archive"
+    fi
+
+    echo "Destroying the servers"
+    docker compose --progress quiet kill sequencer-{1,2,3} replay-{1,2,3} "${OP_NODES[@]}" "${CLIENTS_OF_CHAIN[@]}"
+    find work/raft-state work/raft-state-replay -mindepth 1 -delete
+    rm -f work/plan.json
+
+    echo "Restoring the execution clients from their snapshots"
+    restore_client_databases snapshot
+    docker compose --progress quiet start "${CLIENTS_OF_CHAIN[@]}" "${OP_NODES[@]}"
+    connect_all_servers
+    for node in "${OP_NODES[@]}"; do
+        wait_until has_derived_l1 "$node"
+    done
+    echo "The execution clients and the op-nodes are running. The op-conductors and the watchers are stopped, and have no state."
 }
 
 select_project
@@ -135,6 +172,14 @@ down) remove_cluster ;;
 cut-power)
     enter_project
     cut_power_of_cluster
+    ;;
+snapshot-clients)
+    enter_project
+    snapshot_clients
+    ;;
+lose-site)
+    enter_project
+    lose_site
     ;;
 op-conductor-init | "op-conductor-init "*)
     enter_project

@@ -9,6 +9,8 @@
 # ./test.sh op-conductor-init ARGS...   runs the program in the cluster's network
 # ./test.sh compose ARGS...             runs Docker Compose on the cluster
 # ./test.sh cut-power                   kills and restarts all servers, whose execution clients lose their last blocks
+# ./test.sh snapshot-clients            copies the databases of the execution clients
+# ./test.sh lose-site                   destroys all servers, and restarts the execution clients from those copies
 # ./test.sh down                        removes the cluster with its images and files
 set -euo pipefail
 action=${1:-}
@@ -126,14 +128,14 @@ inspect)
     tool info --state-dir work/raft-state
     tool verify --state-dir work/raft-state
     ;;
-up | down | op-conductor-init | compose | cut-power)
+up | down | op-conductor-init | compose | cut-power | snapshot-clients | lose-site)
     [ "$action" != up ] || check_prerequisites
     # PROGRAM and ORACLE_BIN may be relative paths.
     cd "$caller_dir"
     exec "$(dirname "$0")/practice.sh" "$@"
     ;;
 *)
-    sed -En '2,12s/^# ?//p' test.sh >&2
+    sed -En '2,14s/^# ?//p' test.sh >&2
     exit 2
     ;;
 esac

@@ -126,17 +126,38 @@ wait_for_blocks() {
     done
 }
 
+# copy_client_databases SUFFIX: copies the database of each running execution client to chain/CLIENT.SUFFIX.
+copy_client_databases() {
+    local client
+    for client in "${CLIENTS_OF_CHAIN[@]}"; do
+        rm -rf "chain/$client.$1"
+        # On a busy host, Docker can time out while it freezes the processes.
+        wait_until docker compose --progress quiet pause "$client"
+        cp -a "chain/$client" "chain/$client.$1"
+        docker compose --progress quiet unpause "$client"
+    done
+}
+
+# restore_client_databases SUFFIX: replaces the database of each stopped execution client with its copy.
+restore_client_databases() {
+    local client
+    for client in "${CLIENTS_OF_CHAIN[@]}"; do
+        rm -r "chain/$client"
+        mv "chain/$client.$1" "chain/$client"
+    done
+}
+
+# has_derived_l1 OP_NODE: succeeds if the op-node has processed L1 up to its head.
+has_derived_l1() {
+    rpc "$1:8545" optimism_syncStatus | jq -e '.head_l1.number > 0 and .current_l1.number >= .head_l1.number'
+}
+
 # cut_power SERVICE...: kills these services, the op-nodes and the execution clients, which lose their last blocks, and
 # starts them again. Sets LOST_BLOCK to the number and the hash of a block that was published, and that no client has any more.
 cut_power() {
-    local services=("$@" "${OP_NODES[@]}" "${CLIENTS_OF_CHAIN[@]}") client
+    local services=("$@" "${OP_NODES[@]}" "${CLIENTS_OF_CHAIN[@]}")
     # The disk that survives is a copy from some blocks earlier.
-    for client in "${CLIENTS_OF_CHAIN[@]}"; do
-        # On a busy host, Docker can time out while it freezes the processes.
-        wait_until docker compose --progress quiet pause "$client"
-        cp -a "chain/$client" "chain/$client.disk"
-        docker compose --progress quiet unpause "$client"
-    done
+    copy_client_databases disk
     wait_for_blocks "$LOST_BLOCK_COUNT"
     # shellcheck disable=SC2034 # The scenarios read this variable.
     LOST_BLOCK=$(block op-reth-1 latest)
@@ -144,10 +165,7 @@ cut_power() {
     wait_for_blocks 1
 
     docker compose --progress quiet kill "${services[@]}"
-    for client in "${CLIENTS_OF_CHAIN[@]}"; do
-        rm -r "chain/$client"
-        mv "chain/$client.disk" "chain/$client"
-    done
+    restore_client_databases disk
     docker compose --progress quiet start "${services[@]}"
     connect_all_servers
 }

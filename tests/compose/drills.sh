@@ -11,6 +11,8 @@ DRILL_SCENARIOS=(
     drill_replaces_a_lost_disk
     drill_survives_a_power_cut
     drill_replays_the_blocks_without_the_watchers
+    site_is_kept_without_snapshots_or_a_backup
+    drill_recovers_a_lost_site
     removal_leaves_only_the_users_cluster
     every_block_of_the_guide_was_run
 )
@@ -135,6 +137,44 @@ drill_replays_the_blocks_without_the_watchers() {
     in_practice_cluster wait_until status_on_a_server_recommends_replay
     follow_drill "A power cut" 3
     in_practice_cluster expect_chain_continues "$lost_block"
+}
+
+site_is_kept_without_snapshots_or_a_backup() {
+    local containers
+    containers=$(list_containers "$(practice_project)")
+    expect_contains "has no snapshot" "$(expect_status 2 follow_drill "A lost site" 2 2>&1)"
+    with_users_environment docker/test.sh snapshot-clients
+    expect_contains "no backup" "$(expect_status 2 follow_drill "A lost site" 2 2>&1)"
+    expect_equal "$containers" "$(list_containers "$(practice_project)")"
+}
+
+# Prints the number and the hash of the last block in the backup.
+last_block_of_backup() {
+    local head
+    head=$(docker/test.sh op-conductor-init info backups --json | jq -er '.nodes[0].unsafe_head | "\(.number) \(.hash)"') &&
+        printf '0x%x %s\n' "${head% *}" "${head#* }"
+}
+
+drill_recovers_a_lost_site() {
+    local last_block output
+    follow_drill "A lost site" 1
+    last_block=$(last_block_of_backup)
+    follow_drill "A lost site" 2
+    expect_equal "" "$(find "$PRACTICE_DIR"/work/raft-state{,-replay} -mindepth 1)"
+    # op-conductor could repair a gap of one block without a replay.
+    expect_status 1 in_practice_cluster any_client_has_block "$(printf '0x%x' $((${last_block% *} - 1)))"
+
+    follow_drill "A lost site" 3
+    output=$(follow_drill "A lost site" 4)
+    echo "$output"
+    expect_contains "op-conductor-init replay --yes" "$output"
+    expect_contains "Start the watcher" "$output"
+
+    follow_drill "A lost site" 5
+    WAIT_TIMEOUT_SECONDS=600 wait_until follow_drill "A lost site" 6
+    in_practice_cluster expect_chain_continues "$last_block"
+    follow_drill "A lost site" 7
+    in_practice_cluster wait_until watchers_have_states "protected protected protected"
 }
 
 removal_leaves_only_the_users_cluster() {
