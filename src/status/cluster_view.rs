@@ -120,9 +120,10 @@ impl<'a> ClusterView<'a> {
     }
 
     /// Returns whether the leader is known, and a quorum of the voters is seen to be up or is
-    /// deliberately not asked.
+    /// deliberately not asked. A server whose id is only assumed may be any of the members.
     pub(super) fn has_leader_with_quorum_in_sight(&self) -> bool {
-        let in_sight = self.voters().filter(|server| {
+        let possible_voters = self.servers().filter(|server| server.may_be_voter());
+        let in_sight = possible_voters.filter(|server| {
             server.is_unmanaged || self.conductor_state(server).is_up() == Some(true)
         });
         self.leader.is_some() && in_sight.count() >= self.quorum()

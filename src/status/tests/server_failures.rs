@@ -254,6 +254,24 @@ fn server_with_an_assumed_id_is_named_by_its_address() {
 }
 
 #[test]
+fn state_does_not_depend_on_which_id_is_assumed_for_the_responding_server() {
+    let mut cluster = Cluster::with_voters(&["a", "b", "c", "d"]).server("d", |server| {
+        server.member.as_mut().unwrap().suffrage = Suffrage::Nonvoter;
+    });
+    for id in ["b", "c", "d"] {
+        cluster = cluster.server(id, |server| server.identity = Identity::Assumed);
+    }
+    for [first, second] in [["b", "c"], ["b", "d"], ["c", "d"]] {
+        let status = cluster
+            .clone()
+            .unreachable(first)
+            .unreachable(second)
+            .status();
+        assert_eq!(status.state, State::Degraded, "{first} and {second}");
+    }
+}
+
+#[test]
 fn disabled_proxy_matters_only_if_it_hides_the_chain() {
     Cluster::healthy()
         .on_host("b")
