@@ -61,7 +61,7 @@ lint:
     cargo fmt --check
     cargo clippy --all-targets --all-features -- -D warnings
 
-# Update the snapshots from the current output. Review `git diff tests/it/snapshots` afterwards.
+# Update the snapshots from the current output. Review `git diff` afterwards.
 bless *ARGS:
     INSTA_UPDATE=always INSTA_FORCE_PASS=1 cargo test --test it {{ARGS}}
     git diff --stat -- 'tests/*/snapshots'

@@ -11,7 +11,7 @@ DEFERRED_IT_TESTS=(
     state_simulation::rules_hold_for_many_seeds
 
     # The merge check has a sample of this matrix.
-    permission_matrix::access_is_kept_in_every_case
+    host::permission_matrix::access_is_kept_in_every_case
 )
 
 DEFERRED_ORACLE_TESTS=(

@@ -48,15 +48,15 @@ PROFILE_TESTS=cluster_status::profiles::on_request::
 
 # The tests of tests/it that tier 3 repeats with more random cases. The merge check does not repeat them.
 LONG_RANDOM_TESTS=(
-    hostile_input::corrupt_files_
-    hostile_input::corrupt_entries_
+    bad_input::hostile_input::corrupt_files_
+    bad_input::hostile_input::corrupt_entries_
     salvage::random_corruption::entries_of_a_corrupt_log_
     salvage::random_corruption::vote_of_a_corrupt_stable_store_
 )
 
 # The ignored tests that no tier runs. tests/README.md gives the reason and the command for each.
 MANUAL_TESTS=(
-    fuzz_corpus::long_log
+    bad_input::fuzz_corpus::long_log
     gate::settings::parse::tests::compose_config::random_files_are_read_as_compose_reads_them
     gate_defects::every_defect_fails_its_check
     recover::conductor::v1_19_6_sequences_after_a_recovery

@@ -1,7 +1,7 @@
 //! Keeps new state accessible to op-conductor, for all commands that write state.
 //!
 //! The `owner` module chooses the owner, which only root can set. This module then applies one rule,
-//! which tests/it/permission_matrix.rs holds against the kernel: new files keep the access that the
+//! which tests/it/host/permission_matrix.rs holds against the kernel: new files keep the access that the
 //! old ones gave, through their mode, their group and their access control list (ACL). A server
 //! without databases takes that access from another server in the state directory.
 //!

@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::jobs::{DOCKER, checklist_script};
-use crate::local_host::{assert_contains, run_on_new_host};
+use crate::host::local_host::{assert_contains, run_on_new_host};
 
 /// Copies the state to the file system `disk`, and mounts a second one at `other`. `leave DIR KIB`
 /// fills a file system until that much is free.

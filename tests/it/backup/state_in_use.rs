@@ -1,6 +1,6 @@
 //! `backup` on a host whose op-conductor runs on the same directory, or on another one.
 
-use crate::local_host::{assert_contains, run_on_new_host};
+use crate::host::local_host::{assert_contains, run_on_new_host};
 
 /// Generates a cluster on loopback in `old`, and copies it to `new`. `start DIR ID ADDRESS` starts a
 /// process that looks like an op-conductor.

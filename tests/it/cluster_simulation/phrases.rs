@@ -1,7 +1,7 @@
 //! The words of a step by which the simulated operator decides what to do.
 
 use crate::hints::messages::messages_in;
-use crate::layers::read_sources;
+use crate::project::layers::read_sources;
 
 /// The phrases, in lower case.
 const PHRASES: &[&str] = &[

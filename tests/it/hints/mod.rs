@@ -13,7 +13,7 @@ use std::path::Path;
 use self::command_line::CommandLine;
 use self::messages::messages_in;
 use self::printers::{Printers, printers_of};
-use crate::layers::read_sources;
+use crate::project::layers::read_sources;
 
 const PROGRAM_PREFIX: &str = "op-conductor-init ";
 

@@ -11,6 +11,7 @@ mod rename;
 mod running_cluster;
 mod safety_checks;
 mod target_directory;
+mod undo;
 mod undo_command;
 mod undo_points;
 

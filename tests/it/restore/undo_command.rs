@@ -1,4 +1,4 @@
-//! The undo command that is printed after state was replaced. `tests/it/undo.rs` checks in detail
+//! The undo command that is printed after state was replaced. `tests/it/restore/undo.rs` checks in detail
 //! what an undo restores.
 
 use std::fs::{self, File};

@@ -5,6 +5,8 @@
 
 mod arguments;
 mod networks;
+#[cfg(target_os = "linux")]
+mod observer_link;
 mod output;
 mod repetition;
 mod report_formats;

@@ -5,6 +5,7 @@ mod backup_restore;
 mod explain;
 mod incident_length;
 mod recover;
+mod repeated_findings;
 mod salvage;
 mod verify_advice;
 mod verify_findings;

@@ -7,6 +7,7 @@ mod copied_state;
 mod corruption_text;
 mod directory_layout;
 mod disk_loss;
+mod execution_client;
 mod fault_tolerance;
 mod finding_ids;
 mod finding_limits;

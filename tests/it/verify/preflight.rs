@@ -27,7 +27,7 @@ use crate::fixtures::cluster::{Cluster, block, identical_servers, noop};
 use crate::fixtures::verify_report::{
     finding_labels, findings_with_id, first_step_is_a_check_of, steps_text, verify_json,
 };
-use crate::local_host::{assert_contains, run_on_new_host};
+use crate::host::local_host::{assert_contains, run_on_new_host};
 use crate::verify::finding_ids::{
     COPY_NOT_WRITABLE, DATABASES_IN_USE, FILES_NOT_ACCESSIBLE, UNSAFE_KERNEL,
     UNSUITABLE_FILE_SYSTEM, VOLUME_FULL_OR_READ_ONLY,

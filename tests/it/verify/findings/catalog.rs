@@ -750,12 +750,12 @@ fn each_case_triggers_its_finding() {
 /// The findings without a case here are triggered elsewhere:
 ///
 /// - page findings in tests/it/bolt_corruption, and BOLT-025 by `info`
-/// - PAY-010 in tests/it/execution_client.rs, and PAY-013 in tests/it/client_verdicts
-/// - NODE-006 in tests/it/slow_volume.rs
-/// - host findings in tests/it/verify/preflight.rs, and NODE-036 in tests/it/local_host.rs
+/// - PAY-010 in tests/it/verify/execution_client.rs, and PAY-013 in tests/it/client_verdicts
+/// - NODE-006 in tests/it/host/slow_volume.rs
+/// - host findings in tests/it/verify/preflight.rs, and NODE-036 in tests/it/host/local_host.rs
 /// - NODE-037 and NODE-038 in tests/it/recover/leftovers.rs
-/// - NODE-040 in tests/it/watcher_checks.rs
-/// - NODE-041 in tests/it/loopback_address.rs
+/// - NODE-040 in tests/it/replay/watcher_checks.rs
+/// - NODE-041 in tests/it/host/loopback_address.rs
 /// - CLUSTER-026 in tests/it/verify/addresses.rs
 /// - CLUSTER-029 in tests/it/verify/printed_recovery.rs
 /// - CLUSTER-030 in tests/it/recover/returned_host.rs

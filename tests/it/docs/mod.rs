@@ -1,0 +1,8 @@
+//! The documentation agrees with the program and with itself.
+
+mod commands;
+mod default_release;
+mod guarantees;
+pub(crate) mod links;
+mod output;
+mod sections;
