@@ -39,7 +39,12 @@ impl ForeignCluster {
              ports to which they lead, for {}",
             lines.join(", ")
         );
-        if self.network.is_none() {
+        // With equal ids, the addresses in the file may be outdated instead.
+        let has_listed_ids = self
+            .members
+            .iter()
+            .all(|member| self.listed.iter().any(|server| server.id == member.id));
+        if self.network.is_none() || has_listed_ids {
             let addresses: Vec<String> = self
                 .members
                 .iter()

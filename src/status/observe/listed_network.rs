@@ -3,9 +3,10 @@
 //! A URL can lead to another chain, as after a stale port-forward or a copied block of the file.
 //! The members in a response are therefore compared with the file, in this order:
 //!
-//! 1. If a member has a `raft_addr` of the selected network, the cluster is that network. The names
+//! 1. If another network has more addresses of the members than the selected one, the cluster is that
+//!    other network. A network that shares an entry with the selected one does not count.
+//! 2. If a member has a `raft_addr` of the selected network, the cluster is that network. The names
 //!    in the file may then be aliases, and the other addresses may be outdated.
-//! 2. If a member has a `raft_addr` of another network, the cluster is that other network.
 //! 3. If a member has a listed name as its id, the cluster is the selected network. All addresses
 //!    may have changed, or the file may have the published ports of containers.
 //! 4. Any other cluster is foreign.
@@ -59,20 +60,27 @@ impl ListedNetwork {
     /// Returns the network of a server that reports these `members`. A server without members
     /// contradicts no file.
     pub(super) fn affiliation(&self, members: &[Server]) -> Affiliation<'_> {
-        if self.servers.is_empty() || members.is_empty() || self.has_address_of(members) {
+        if self.servers.is_empty() || members.is_empty() {
             return Affiliation::Selected;
         }
+        let own_count = count_common_addresses(&self.servers, members);
+        let (mut best_count, mut best_name) = (own_count, None);
         for network in self.networks.iter() {
+            let count = count_common_addresses(&network.servers, members);
             if let Some(name) = &network.network
-                && have_common_address(&network.servers, members)
+                && count > best_count
+                && (own_count == 0 || !self.shares_entry_with(network))
             {
-                return Affiliation::Other(name);
+                (best_count, best_name) = (count, Some(name));
             }
+        }
+        if let Some(name) = best_name {
+            return Affiliation::Other(name);
         }
         let has_listed_id = members
             .iter()
             .any(|member| self.servers.iter().any(|server| server.id == member.id));
-        if has_listed_id {
+        if own_count > 0 || has_listed_id {
             Affiliation::Selected
         } else {
             Affiliation::Unlisted
@@ -86,17 +94,23 @@ impl ListedNetwork {
 
     /// Returns whether one of the `members` has a `raft_addr` of this network.
     pub(super) fn has_address_of(&self, members: &[Server]) -> bool {
-        have_common_address(&self.servers, members)
+        count_common_addresses(&self.servers, members) > 0
+    }
+
+    fn shares_entry_with(&self, other: &MemberList) -> bool {
+        let mut servers = self.servers.iter();
+        servers.any(|server| other.servers.contains(server))
     }
 }
 
-fn have_common_address(listed: &[Arc<Server>], members: &[Server]) -> bool {
-    members.iter().any(|member| {
+fn count_common_addresses(listed: &[Arc<Server>], members: &[Server]) -> usize {
+    let common = members.iter().filter(|member| {
         let address = canonical_address(&member.address);
         listed
             .iter()
             .any(|server| canonical_address(&server.address) == address)
-    })
+    });
+    common.count()
 }
 
 #[cfg(test)]
@@ -107,6 +121,10 @@ mod tests {
     const CONFIG: &str = "
         networks.one.sequencers = ['n1', 'n2']
         networks.two.sequencers = ['alias-1', 'alias-2']
+        networks.copied.sequencers = ['c1', 'c2']
+        networks.part.sequencers = ['n1']
+        sequencers.c1.raft_addr = 'c1:1'
+        sequencers.c2.raft_addr = 'b2:1'
         sequencers.n1.raft_addr = 'a1:1'
         sequencers.n2 = { raft_addr = 'a2:1', managed = false }
         sequencers.alias-1.raft_addr = 'b1:1'
@@ -137,6 +155,9 @@ mod tests {
             ("two", "n1=b1:1 n2=new:1", Affiliation::Selected),
             ("two", "n1=a1:1 n2=a2:1", Affiliation::Other("one")),
             ("two", "n1=new1:1 n2=new2:1", Affiliation::Unlisted),
+            ("copied", "n1=b1:1 n2=b2:1", Affiliation::Other("two")),
+            ("copied", "n1=c1:1 n2=b2:1", Affiliation::Selected),
+            ("part", "n1=a1:1 n2=a2:1", Affiliation::Selected),
         ] {
             let network = ListedNetwork::new(&file, file.list_of_network(Some(selected)).unwrap());
             assert_eq!(
