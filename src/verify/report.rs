@@ -39,6 +39,8 @@ pub struct Report {
     pub(crate) forecast: StartupForecast,
     /// The network that is recorded for the servers, unless they have none or different ones.
     pub(crate) network: Option<String>,
+    /// The name that is recorded for each server that has one.
+    pub(crate) server_networks: Vec<String>,
     /// Whether the servers come from backups that were made at different times.
     pub(super) has_separate_backups: bool,
 }
@@ -82,6 +84,7 @@ impl Report {
             release,
             forecast,
             network: None,
+            server_networks: Vec::new(),
             has_separate_backups: false,
         };
         report.add(findings);
@@ -99,6 +102,7 @@ impl Report {
             release: None,
             forecast,
             network: None,
+            server_networks: Vec::new(),
             has_separate_backups: false,
         }
     }
@@ -109,6 +113,7 @@ impl Report {
         let networks = read_server_networks(nodes.iter().copied());
         let warning = cluster_file::check_same_network(&nodes, &networks);
         self.network = common_network(networks.iter().flatten());
+        self.server_networks = networks.into_iter().flatten().collect();
         self.add(warning);
     }
 

@@ -3,6 +3,13 @@
 //! Paths belong together if their servers have a common member and do not name different networks.
 //! They also belong together if one has the directory of a member that the other lacks. That
 //! directory may hold the state of another cluster by mistake, and only a comparison reports it.
+//!
+//! Two other mistakes would pass if each part were verified alone, so these parts stay together:
+//!
+//! - Servers that are each their only member, unless they name different networks. Every host of a
+//!   cluster may have been bootstrapped.
+//! - Several paths that lack a member, and one more path with a part of another cluster. That host may
+//!   have the wrong volume.
 
 use std::collections::HashSet;
 use std::path::Path;
@@ -42,6 +49,7 @@ pub(crate) fn group_by_cluster(inputs: &[Vec<&Path>]) -> Vec<Vec<usize>> {
     let groups = groups.map(|(position, dirs)| Group::read(position, dirs));
     let groups = merge_related(groups.collect(), Group::is_same_cluster);
     let groups = merge_related(groups, Group::completes);
+    let groups = merge_related(groups, Group::may_be_split_from);
     let known = groups
         .iter()
         .filter(|group| !group.configurations.is_empty());
@@ -105,9 +113,7 @@ impl Group {
     }
 
     fn is_same_cluster(&self, other: &Group) -> bool {
-        if let (Some(own), Some(others)) = (&self.network, &other.network)
-            && own != others
-        {
+        if self.has_other_name_than(other) {
             return false;
         }
         self.configurations.iter().any(|own| {
@@ -120,6 +126,29 @@ impl Group {
     /// in both.
     fn completes(&self, other: &Group) -> bool {
         self.ids.is_disjoint(&other.ids) && (self.lists_any(other) || other.lists_any(self))
+    }
+
+    fn has_other_name_than(&self, other: &Group) -> bool {
+        matches!((&self.network, &other.network), (Some(own), Some(others)) if own != others)
+    }
+
+    /// Returns whether the two groups may be one cluster with a mistake that the module's header lists.
+    fn may_be_split_from(&self, other: &Group) -> bool {
+        let are_solitary = self.is_solitary() && other.is_solitary();
+        let is_one_path_stray = (self.positions.len() == 1) != (other.positions.len() == 1);
+        (are_solitary && !self.has_other_name_than(other))
+            || (is_one_path_stray && self.lacks_member() && other.lacks_member())
+    }
+
+    /// Returns whether each server is its own only member.
+    fn is_solitary(&self) -> bool {
+        let mut configurations = self.configurations.iter();
+        !self.configurations.is_empty() && configurations.all(|own| own.servers.len() == 1)
+    }
+
+    fn lacks_member(&self) -> bool {
+        let mut members = self.configurations.iter().flat_map(|own| &own.servers);
+        members.any(|member| !self.ids.contains(&member.id))
     }
 
     /// Returns whether a directory of `other` is named after a member of this group.

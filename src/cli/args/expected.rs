@@ -32,11 +32,14 @@ pub(crate) struct ExpectedMembers {
 }
 
 impl ExpectedMembers {
-    /// Fails if the verified state records another network than `--network`. The members cannot show
+    /// Fails if any verified server records another network than `--network`. The members cannot show
     /// that, because chains can have the same ids and addresses.
     fn refuse_other_network(&self, report: &Report) -> Result<(), Failure> {
-        if let (Some(recorded), Some(requested)) = (&report.network, &self.network)
-            && recorded != requested
+        if let Some(requested) = &self.network
+            && let Some(recorded) = report
+                .server_networks
+                .iter()
+                .find(|name| *name != requested)
         {
             let error =
                 anyhow!("this state belongs to the network {recorded:?}, not to {requested:?}");

@@ -155,6 +155,7 @@ pub(crate) fn report_with(nodes: Vec<Node>, findings: Vec<Finding>) -> Report {
     );
     Report {
         network: None,
+        server_networks: Vec::new(),
         nodes,
         findings,
         winners: None,

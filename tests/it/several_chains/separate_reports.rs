@@ -86,6 +86,27 @@ fn other_clusters_state_in_the_place_of_a_member_is_still_an_error() {
 }
 
 #[test]
+fn hosts_that_were_each_bootstrapped_are_one_split_cluster() {
+    let dir = unrelated_chains();
+    for id in ["a", "b"] {
+        let flags = format!("--nodes {id}={id}.example:50050 --initial-leader {id}");
+        generate(dir.path(), &format!("{flags} --output-dir {id}"));
+        let named = format!("{flags} --output-dir named-{id} --network chain-{id}");
+        generate(dir.path(), &named);
+    }
+    verify_json(dir.path(), "a/a b/b", 1);
+    verify_json(dir.path(), "named-a named-b", 0);
+}
+
+#[test]
+fn host_with_the_volume_of_another_chain_does_not_pass() {
+    let dir = unrelated_chains();
+    verify_json(dir.path(), "state/x/x1 state/x/x2 state/y/y3", 1);
+    let json = verify_json(dir.path(), "state/x/x1 state/y/y3", 0);
+    assert_eq!(of_each_cluster(&json, "verdict"), ["fine", "fine"]);
+}
+
+#[test]
 fn flags_for_one_cluster_are_refused() {
     let dir = unrelated_chains();
     let block = serde_json::from_str(include_str!("../../vectors/payload/v4.block.json")).unwrap();
