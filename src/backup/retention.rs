@@ -8,7 +8,8 @@
 //!
 //! Servers with the same ids and addresses can still belong to several chains. Their backups share
 //! the number to keep, so that the backups from before the reset of a devnet expire, but the most
-//! advanced one of each chain is kept. Each chain has its own period to keep.
+//! advanced one of each chain is kept. Each chain has its own period to keep. The most advanced backup of
+//! each network name is kept too. A backup without a name counts for the name of the latest one.
 //!
 //! With a limit of one, pruning can leave one backup of each address, so the backups no longer
 //! alternate. The next run then reports the older backup's address as a former address, unless that
@@ -475,11 +476,21 @@ fn remove_excess<'a>(
 /// Keeps at most one more backup for each address of each server on each chain, regardless of dates
 /// and limits.
 fn keep_most_advanced(decisions: &mut [Decision<'_>]) -> Result<(), Error> {
+    let latest_network = decisions
+        .iter()
+        .map(|decision| &decision.entry.info)
+        .filter(|info| info.network.is_some())
+        .max_by_key(|info| info.created)
+        .and_then(|info| info.network.as_deref());
     let mut positions_by_server: BTreeMap<_, Vec<usize>> = BTreeMap::new();
     for (position, &Decision { entry, .. }) in decisions.iter().enumerate() {
+        let cluster = (
+            entry.cluster,
+            entry.info.network.as_deref().or(latest_network),
+        );
         for server in &entry.servers {
             positions_by_server
-                .entry((entry.cluster, server.id.as_str(), server.own_address()))
+                .entry((cluster, server.id.as_str(), server.own_address()))
                 .or_default()
                 .push(position);
         }

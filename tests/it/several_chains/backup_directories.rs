@@ -4,7 +4,7 @@ use std::fs;
 
 use tempfile::TempDir;
 
-use super::unrelated_chains;
+use super::{twin_chains, unrelated_chains};
 use crate::common::assert_matches_schema;
 use crate::fixtures::command_line::{file_names, run_line};
 
@@ -37,6 +37,28 @@ fn prune_of_a_parent_fails_and_names_the_directories() {
 
     fs::create_dir_all(dir.path().join("empty/subdirectory")).unwrap();
     run_line(dir.path(), "backups prune --keep 1 empty").expect_exit(0);
+}
+
+#[test]
+fn prune_of_the_backups_themselves_fails() {
+    let dir = backed_up_chains();
+    let paths = file_names(&dir.path().join("backups/x")).join(" backups/x/");
+    let line = format!("backups prune --keep 1 backups/x/{paths}");
+    let output = run_line(dir.path(), &line).expect_exit(2);
+    assert!(output.text().contains("is a single backup"), "{output}");
+    assert_eq!(backup_counts(&dir), [2, 2]);
+}
+
+#[test]
+fn prune_keeps_the_last_backup_of_each_network_but_not_of_unnamed_state() {
+    let dir = twin_chains();
+    for state in ["unnamed", "one", "two", "two"] {
+        run_line(dir.path(), &format!("backup {state} backups")).expect_exit(0);
+    }
+    let names = file_names(&dir.path().join("backups"));
+    run_line(dir.path(), "backups prune --keep 1 backups").expect_exit(0);
+    let kept = file_names(&dir.path().join("backups"));
+    assert_eq!(kept, [&*names[1], &*names[3]]);
 }
 
 #[test]

@@ -3,6 +3,9 @@
 
 use std::path::{Path, PathBuf};
 
+use anyhow::anyhow;
+
+use crate::backup::Backup;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::backups::{DirectoriesOutput, DirectoryJson};
 use crate::cli::render::output::print_error;
@@ -94,4 +97,17 @@ fn verdict_of(result: &Result<impl DirectoryResult, Failure>) -> Verdict {
         Ok(result) => result.verdict(),
         Err(failure) => failure.verdict(),
     }
+}
+
+/// Fails if `directory`, in which no backup was found, is itself a backup.
+pub(super) fn refuse_single_backup(directory: &Path) -> Result<(), Failure> {
+    if Backup::open(directory).is_err() {
+        return Ok(());
+    }
+    let error = anyhow!(
+        "{} is a single backup, not a directory of backups",
+        directory.display()
+    );
+    Err(Failure::new(error)
+        .hint("pass its parent directory, or check this backup with `backups verify`"))
 }

@@ -2,15 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::anyhow;
 use clap::Args;
 use jiff::Timestamp;
 
 use super::BackupsFormat;
-use super::directories::{Directories, DirectoryResult};
+use super::directories::{Directories, DirectoryResult, refuse_single_backup};
 use super::max_age::{MaxAgeOptions, OVERDUE_SUMMARY, render_overdue, report_overdue};
 use super::metrics::render_list_metrics;
-use crate::backup::{Backup, Catalog, CatalogEntry, OverdueBackup};
+use crate::backup::{Catalog, CatalogEntry, OverdueBackup};
 use crate::cli::args::nested_backups;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::backups::BackupListOutput;
@@ -74,13 +73,8 @@ impl ListOptions {
     /// Reads one directory, and prints the problems for which the output has no place.
     fn list(&self, directory: &Path) -> Result<Listing, Failure> {
         let catalog = Catalog::read(directory)?;
-        if catalog.entries.is_empty() && Backup::open(directory).is_ok() {
-            let error = anyhow!(
-                "{} is a single backup, not a directory of backups",
-                directory.display()
-            );
-            return Err(Failure::new(error)
-                .hint("pass its parent directory, or check this backup with `backups verify`"));
+        if catalog.entries.is_empty() {
+            refuse_single_backup(directory)?;
         }
         for backup in &catalog.entries {
             if let Some(problem) = &backup.info.problem {

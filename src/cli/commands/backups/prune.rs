@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::directories::{Directories, DirectoryResult};
+use super::directories::{Directories, DirectoryResult, refuse_single_backup};
 use super::period::parse_retention_period;
 use crate::backup::{self, PruneReport};
 use crate::cli::args::shared::FormatOption;
@@ -134,6 +134,9 @@ impl PruneOptions {
             Err(backup::Error::NotRemoved { report }) => *report,
             Err(error) => return Err(error.into()),
         };
+        if pruned.kept.is_empty() {
+            refuse_single_backup(directory)?;
+        }
         self.report_exceptions(directory, &pruned);
         Ok(pruned)
     }
@@ -178,8 +181,8 @@ impl PruneOptions {
         }
         for name in &pruned.other_chain {
             notice(format_args!(
-                "note: {place}also kept {name}, because the numbers and times of the blocks show that it \
-                 is the last backup of another chain. You can delete it if that chain was reset"
+                "note: {place}also kept {name}, because its blocks or the name of its network show that it \
+                 is the last backup of another chain. You can delete it if that chain was reset or renamed"
             ));
         }
         if !pruned.none_valid.is_empty() {
