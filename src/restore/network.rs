@@ -37,11 +37,11 @@ pub(super) fn check_same_network(restored: Option<&str>, current: &[String]) -> 
 }
 
 /// Writes `network` to the `cluster.json` in the staging directory `root`, if that file has another
-/// name. `generate --if-absent` would otherwise refuse the restored state of a renamed chain.
+/// name or none. `generate --if-absent` would otherwise refuse the restored state of a renamed chain.
 pub(super) fn keep_network(root: &Path, network: &str) -> Result<(), Error> {
     let path = root.join(CLUSTER_FILE);
     if let StoredClusterFile::Valid(mut file) = read_cluster_file(&path)?
-        && file.network.as_ref().is_some_and(|name| name != network)
+        && file.network.as_deref() != Some(network)
     {
         file.network = Some(network.to_owned());
         fs::write(&path, file.encode()).map_err(IoError::context("writing", &path))?;

@@ -92,7 +92,12 @@ fn different_names_in_one_cluster_or_one_backup_directory_are_a_warning() {
 fn verify_fails_for_state_of_another_network_than_the_expected_one() {
     let chains = twin_chains();
     let dir = chains.path();
-    for (state, exit_code) in [("one", 0), ("unnamed", 0), ("two", 1)] {
+    for (state, exit_code) in [
+        ("one", 0),
+        ("unnamed", 0),
+        ("two", 1),
+        ("one/a one/b two/c", 1),
+    ] {
         let line = format!("verify {state} --expect one/cluster.json --network one");
         run_line(dir, &line).expect_exit(exit_code);
     }
@@ -138,6 +143,7 @@ fn restore_needs_no_override_if_the_names_agree_or_one_is_missing() {
         run_line(dir, &format!("restore {arguments} --yes")).expect_exit(0);
     }
     assert_eq!(recorded_network(&dir.join("new")), "one");
+    assert_eq!(recorded_network(&dir.join("two")), "two");
 }
 
 #[test]
