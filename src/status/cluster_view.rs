@@ -119,12 +119,15 @@ impl<'a> ClusterView<'a> {
             >= self.quorum()
     }
 
-    /// Returns whether the leader is known, and a quorum of the voters is seen to be up or is
-    /// deliberately not asked. A server whose id is only assumed may be any of the members.
-    pub(super) fn has_leader_with_quorum_in_sight(&self) -> bool {
-        let possible_voters = self.servers().filter(|server| server.may_be_voter());
-        let in_sight = possible_voters.filter(|server| {
-            server.is_unmanaged || self.conductor_state(server).is_up() == Some(true)
+    /// Returns whether the leader is known, and a quorum of the servers for which `is_voter` holds is
+    /// seen to be up or is deliberately not asked.
+    pub(super) fn has_leader_with_quorum_in_sight(
+        &self,
+        is_voter: fn(&ServerObservation) -> bool,
+    ) -> bool {
+        let in_sight = self.servers().filter(|server| {
+            is_voter(server)
+                && (server.is_unmanaged || self.conductor_state(server).is_up() == Some(true))
         });
         self.leader.is_some() && in_sight.count() >= self.quorum()
     }

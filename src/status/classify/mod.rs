@@ -261,13 +261,16 @@ fn state_while_producing(view: &ClusterView<'_>, problems: &[Problem]) -> State 
     }
     // A leader needs a quorum to produce blocks. If fewer voters are in sight, the fault may well
     // lie with this host's view, as behind a forwarded port.
-    if !view.has_leader_with_quorum_in_sight() {
-        return State::Unknown;
-    }
-    if problems.is_empty() {
+    // A server whose id is only assumed may be any member, which must not decide the state, but
+    // cannot prove health either.
+    if problems.is_empty() && view.has_leader_with_quorum_in_sight(ServerObservation::is_voter) {
         State::Healthy
-    } else {
+    } else if !problems.is_empty()
+        && view.has_leader_with_quorum_in_sight(ServerObservation::may_be_voter)
+    {
         State::Degraded
+    } else {
+        State::Unknown
     }
 }
 
