@@ -39,12 +39,12 @@ pub(crate) enum FileError {
     BlankAfterValue { line: usize },
     #[error(
         "the script has Windows line ends, a byte order mark or the encoding UTF-16, so Linux \
-         cannot execute it as it is written. Convert it, for example with `dos2unix`"
+         cannot execute it as it is written. Convert it, for example with dos2unix"
     )]
     ScriptEncoding,
     #[error(
-        "line {line}: op-conductor does not get this flag, because `sh -c` runs only the first \
-         word after it. Put the whole command into that word"
+        "line {line}: op-conductor does not get this flag, because the shell runs only the first \
+         word after -c. Put the whole command into that word"
     )]
     FlagAfterScript { line: usize },
     #[error(
