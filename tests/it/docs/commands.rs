@@ -164,6 +164,9 @@ fn write_session_files(dir: &Path, lines: &str) {
     fs::write(dir.join("stand-ins"), PROGRAM_STUBS).unwrap();
     fs::write(dir.join("lines"), format!("{lines}wait\n:\n")).unwrap();
     fs::write(dir.join("op-conductor-init_1.deb"), "").unwrap();
+    for chain_dir in ["chains/a/raft-state", "backups/a"] {
+        fs::create_dir_all(dir.join(chain_dir)).unwrap();
+    }
 
     for script in lines
         .split_whitespace()
