@@ -107,11 +107,16 @@ fn expected_samples(panel: &Panel, cluster: &str, age_minutes: u32) -> Vec<Value
         "State" => vec![sample(&format!("cluster='{cluster}',state='healthy'"), 2)],
         "Fault tolerance" => vec![sample(&format!("cluster='{cluster}'"), 1)],
         "Leader" => vec![sample(&format!("cluster='{cluster}',server='a'"), 1)],
-        "Watcher" => vec![
-            sample("server='a',state='protected'", 2),
-            sample("server='b',state='saves_only'", 1),
-            sample("server='c',state='no_recent_record'", 0),
-        ],
+        "Watcher" => [
+            ("a", "protected", 2),
+            ("b", "saves_only", 1),
+            ("c", "no_recent_record", 0),
+        ]
+        .map(|(server, state, value)| {
+            let labels = format!("cluster='{cluster}',server='{server}',state='{state}'");
+            sample(&labels, value)
+        })
+        .to_vec(),
         title => panic!("the panel {title} has no expected result"),
     }
 }
