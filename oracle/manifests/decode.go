@@ -12,6 +12,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -31,6 +32,7 @@ var constructors = map[string]func() metav1.Object{
 	"apps/v1 StatefulSet":                      func() metav1.Object { return &appsv1.StatefulSet{} },
 	"batch/v1 CronJob":                         func() metav1.Object { return &batchv1.CronJob{} },
 	"batch/v1 Job":                             func() metav1.Object { return &batchv1.Job{} },
+	"networking.k8s.io/v1 NetworkPolicy":       func() metav1.Object { return &networkingv1.NetworkPolicy{} },
 	"policy/v1 PodDisruptionBudget":            func() metav1.Object { return &policyv1.PodDisruptionBudget{} },
 	"rbac.authorization.k8s.io/v1 Role":        func() metav1.Object { return &rbacv1.Role{} },
 	"rbac.authorization.k8s.io/v1 RoleBinding": func() metav1.Object { return &rbacv1.RoleBinding{} },
@@ -69,11 +71,16 @@ func decodeObject(text []byte) (object, error) {
 
 var documentSeparator = regexp.MustCompile(`(?m)^---\s*$`)
 
-// decodeSourceFiles decodes each YAML file in dir, and returns all errors. It skips the
-// kustomization, which kustomize itself reads strictly.
+// decodeSourceFiles decodes each YAML file in dir and in the directories that it lists by default,
+// and returns all errors. It skips the kustomizations, which kustomize itself reads strictly.
 func decodeSourceFiles(dir string) error {
-	files, err := filepath.Glob(filepath.Join(dir, "*.yaml"))
-	errs := []error{err}
+	var files []string
+	var errs []error
+	for _, subdir := range []string{".", "first-start", "network-policy"} {
+		found, err := filepath.Glob(filepath.Join(dir, subdir, "*.yaml"))
+		files = append(files, found...)
+		errs = append(errs, err)
+	}
 	for _, file := range files {
 		if filepath.Base(file) == "kustomization.yaml" {
 			continue

@@ -13,6 +13,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -123,6 +124,8 @@ func (v *validator) checkObject(obj object) {
 		v.requireMatchingPod(location, labels.SelectorFromSet(value.Spec.Selector))
 	case *corev1.PersistentVolumeClaim:
 		v.checkClaim(location, value.Spec)
+	case *networkingv1.NetworkPolicy:
+		v.checkLabelSelector(location, &value.Spec.PodSelector)
 	case *policyv1.PodDisruptionBudget:
 		v.checkLabelSelector(location, value.Spec.Selector)
 	case *rbacv1.RoleBinding:
