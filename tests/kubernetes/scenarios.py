@@ -6,6 +6,7 @@ import string
 import subprocess
 import time
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 import chain
@@ -19,6 +20,7 @@ import placement
 import rehearsal
 from deployment import PODS, PORT
 from kube import (
+    Failure,
     TIMEOUT_SECONDS,
     create,
     expect,
@@ -324,6 +326,17 @@ def unattended_replay() -> None:
         expect(any((volume_dir(f"data-{pod}") / ".replay" / pod).glob("*.ssz")), f"{pod} has saved blocks")
 
 
+def try_manual_replay(pod: str) -> bool:
+    """Returns False if the operator must wait, because the client has begun to sync from a server that has replayed."""
+    try:
+        guide.run("Replay blocks manually", POD=pod)
+    except Failure as failure:
+        if "the execution client is syncing" not in str(failure):
+            raise
+        return False
+    return True
+
+
 def manual_replay() -> None:
     """Stopped watchers stay stopped in a new pod. The operator replays the lost blocks, and starts the watchers again."""
     deployment.require_cluster()
@@ -335,13 +348,13 @@ def manual_replay() -> None:
     lost_block = chain.crash_clients()
     expect(not any(chain.block(client, lost_block["number"]) for client in chain.CLIENTS), "the block is lost")
     for pod in PODS:
-        guide.run("Replay blocks manually", POD=pod)
+        wait_until(f"{pod} has replayed", partial(try_manual_replay, pod))
     # The leader posts the last block only to its own op-node, so a follower may need a second replay.
     later_number = hex(int(lost_block["number"], 16) + 10)
     wait_until("the chain continues", lambda: any(chain.block(client, later_number) for client in chain.CLIENTS))
     for pod, client in zip(PODS, chain.CLIENTS):
         if not chain.block(client, later_number):
-            guide.run("Replay blocks manually", POD=pod)
+            wait_until(f"{pod} has replayed", partial(try_manual_replay, pod))
     chain.expect_blocks_kept([lost_block])
 
     guide.run("Start the watchers")
