@@ -71,8 +71,9 @@ func decodeObject(text []byte) (object, error) {
 
 var documentSeparator = regexp.MustCompile(`(?m)^---\s*$`)
 
-// decodeSourceFiles decodes each YAML file in dir and in the directories that it lists by default,
-// and returns all errors. It skips the kustomizations, which kustomize itself reads strictly.
+// decodeSourceFiles decodes each YAML file in dir and in the two subdirectories that the default
+// kustomization includes, and returns all errors. The other subdirectories have patches, which are
+// not complete objects. It skips each kustomization.yaml, which kustomize itself reads strictly.
 func decodeSourceFiles(dir string) error {
 	var files []string
 	var errs []error

@@ -327,7 +327,7 @@ def unattended_replay() -> None:
 
 
 def try_manual_replay(pod: str) -> bool:
-    """Returns False if the operator must wait, because the client has begun to sync from a server that has replayed."""
+    """Runs the runbook's `replay` command in a pod. Returns False if it refuses because the execution client is syncing."""
     try:
         guide.run("Replay blocks manually", POD=pod)
     except Failure as failure:
