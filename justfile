@@ -83,7 +83,7 @@ bench-go *ARGS:
     test -x oracle/bin/oracle-raft-1.7.3 || oracle/build.sh 1.7.3
     cargo run --release --example bench-go -- {{ARGS}}
 
-# Rewrite benches/RESULTS.md and benches/PROCESSES.md with new measurements (needs an idle host).
+# Rewrite benches/RESULTS.md and benches/PROCESSES.md with new measurements (about 45 minutes on an idle host).
 bench-compare:
     oracle/build.sh 1.7.3 blocks
     cargo build --release --bins --examples
