@@ -18,10 +18,13 @@ FAULTS = sys.argv[1:] or ["signal=KILL", "error=ENOSPC", "error=EIO", "error=EAC
 def at_each_call(command, fault, prepare):
     """Runs the command again and again, with the fault at one call after the other; yields each run and where that was."""
     is_kill = fault.startswith("signal")
+    # With the filter, strace stops only at the traced call, which is much faster. But it then injects no signal.
+    options = ["-f", "-qq"] if is_kill else ["-f", "-qq", "--seccomp-bpf"]
+    has_injected = False
     for call in CALLS:
         for number in range(1, 200):
             prepare()
-            strace = ["strace", "-f", "-qq", "-o", "trace", "-e", f"trace={call}", "-e", f"inject={call}:{fault}:when={number}"]
+            strace = ["strace", *options, "-o", "trace", "-e", f"trace={call}", "-e", f"inject={call}:{fault}:when={number}"]
             done = run(*command, under=strace)
             with open("trace", encoding="utf-8", errors="replace") as trace:
                 was_injected = "INJECTED" in trace.read()
@@ -29,7 +32,10 @@ def at_each_call(command, fault, prepare):
                 break
             if done.returncode in (101, 134):
                 fail(*command[:2], call, number, fault, "panicked:", done.stderr[:300])
+            has_injected = True
             yield done, (call, number, fault)
+    if not has_injected:
+        fail(*command[:2], fault, "was never injected")
 
 
 def replace(scene, verb, fault):
