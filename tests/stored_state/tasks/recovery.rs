@@ -1,6 +1,7 @@
 //! The operator recovers the cluster from whatever has survived.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use op_conductor_init::raft::Server;
 
@@ -175,10 +176,12 @@ pub(super) fn follow_verify(world: &mut World) {
 /// reason is left unfilled, so that the command and the test fail.
 fn fill_in_addresses(world: &mut World, command: &str, inputs: &[Input]) -> String {
     let mut command = command.to_owned();
-    for member in &world.present().members.servers {
+    let members = world.present().members.servers;
+    let is_mixed = may_mix_generations(world, inputs);
+    for member in &members {
         let placeholder = format!("{}=HOST:PORT", member.id);
-        let is_doubtful =
-            is_candidate_of_other_generation(member, inputs) || may_be_unreached(member, inputs);
+        let is_doubtful = (is_mixed && is_candidate_of_other_generation(member, &members, inputs))
+            || may_be_unreached(member, inputs);
         if command.contains(&placeholder) && is_doubtful {
             world.count("situation: verify asks for an address".to_owned(), 1);
             command = command.replace(&placeholder, &format!("{}={}", member.id, member.address));
@@ -196,19 +199,39 @@ fn may_be_unreached(member: &Server, inputs: &[Input]) -> bool {
             .any(|input| input.disk.ends_with_addition_of(&member.id))
 }
 
-/// Returns whether a server from another run of `generate` voted for `member` in a term in which
-/// `member` voted for a different candidate. Conflicting logs identify such a server.
-fn is_candidate_of_other_generation(member: &Server, inputs: &[Input]) -> bool {
-    let mut disks = inputs.iter().map(|input| &input.disk);
-    let Some(own) = disks.clone().find(|disk| disk.id == member.id) else {
-        return false;
+/// Returns whether `inputs` can come from two runs of `generate`.
+fn may_mix_generations(world: &World, inputs: &[Input]) -> bool {
+    world.counts.get("history: SecondGeneration") > Some(&0)
+        || inputs
+            .iter()
+            .any(|input| input.origin == Origin::OtherCluster)
+}
+
+/// Returns whether `member` has received a vote without standing, in a term in which two generations
+/// have voted. In such a term, a candidate seems to have voted for another server.
+fn is_candidate_of_other_generation(
+    member: &Server,
+    members: &[Arc<Server>],
+    inputs: &[Input],
+) -> bool {
+    let disks = || inputs.iter().map(|input| &input.disk);
+    let voters = |term| disks().filter(move |disk| disk.vote_term() == term);
+    let has_received_vote =
+        |server: &Server, term| voters(term).any(|disk| disk.has_voted_for(&server.address));
+    let has_voted_for_itself = |server: &Server, term| {
+        let own = voters(term).find(|disk| disk.id == server.id);
+        own.map(|own| own.has_voted_for(&server.address))
     };
-    !own.has_voted_for(&member.address)
-        && disks.any(|other| {
-            other.conflicts_with(own)
-                && other.vote_term() == own.vote_term()
-                && other.has_voted_for(&member.address)
+    let is_shared = |term| {
+        members.iter().any(|server| {
+            has_received_vote(server, term) && has_voted_for_itself(server, term) == Some(false)
         })
+    };
+    disks().map(Disk::vote_term).any(|term| {
+        is_shared(term)
+            && has_received_vote(member, term)
+            && has_voted_for_itself(member, term) != Some(true)
+    })
 }
 
 /// Returns whether a salvaged log without a configuration is newer than all other logs.
@@ -284,10 +307,11 @@ fn check_plan(world: &mut World, outcome: &Outcome, inputs: &[Input], head: &Hea
         world.trace.push(format!("loses block {}", lost.number));
         let rule = "recover: discarding an acknowledged block needs --allow";
         if world.check(rule, admits_loss) {
-            // The program may also find a higher block in the corrupt part of a log.
+            // The program may also find a higher block in the corrupt part of a log. `salvage` keeps
+            // a block with a wrong hash.
             let corrupt = inputs
                 .iter()
-                .filter(|input| input.origin == Origin::Corrupt);
+                .filter(|input| matches!(input.origin, Origin::Corrupt | Origin::Salvaged));
             seen.extend(corrupt.flat_map(|input| input.disk.blocks()));
             let named = seen.iter().filter(|block| block.number >= lost.number);
             world.check(
