@@ -207,31 +207,37 @@ fn may_mix_generations(world: &World, inputs: &[Input]) -> bool {
             .any(|input| input.origin == Origin::OtherCluster)
 }
 
-/// Returns whether `member` has received a vote without standing, in a term in which two generations
-/// have voted. In such a term, a candidate seems to have voted for another server.
+/// Returns whether `member` has received a vote although it was no candidate, in a term that two
+/// generations share. In such a term, a candidate seems to have voted for another server.
 fn is_candidate_of_other_generation(
     member: &Server,
     members: &[Arc<Server>],
     inputs: &[Input],
 ) -> bool {
-    let disks = || inputs.iter().map(|input| &input.disk);
-    let voters = |term| disks().filter(move |disk| disk.vote_term() == term);
-    let has_received_vote =
-        |server: &Server, term| voters(term).any(|disk| disk.has_voted_for(&server.address));
-    let has_voted_for_itself = |server: &Server, term| {
-        let own = voters(term).find(|disk| disk.id == server.id);
-        own.map(|own| own.has_voted_for(&server.address))
-    };
-    let is_shared = |term| {
-        members.iter().any(|server| {
-            has_received_vote(server, term) && has_voted_for_itself(server, term) == Some(false)
-        })
-    };
-    disks().map(Disk::vote_term).any(|term| {
-        is_shared(term)
-            && has_received_vote(member, term)
-            && has_voted_for_itself(member, term) != Some(true)
+    inputs.iter().any(|input| {
+        let term = input.disk.vote_term();
+        let is_shared_term = members.iter().any(|server| {
+            has_received_vote(server, term, inputs)
+                && has_voted_for_itself(server, term, inputs) == Some(false)
+        });
+        is_shared_term
+            && input.disk.has_voted_for(&member.address)
+            && has_voted_for_itself(member, term, inputs) != Some(true)
     })
+}
+
+/// Returns whether one of `inputs` has voted for `server` in `term`.
+fn has_received_vote(server: &Server, term: u64, inputs: &[Input]) -> bool {
+    let mut disks = inputs.iter().map(|input| &input.disk);
+    disks.any(|disk| disk.vote_term() == term && disk.has_voted_for(&server.address))
+}
+
+/// Returns whether `server` has voted for itself in `term`, or `None` if no input has its vote of that
+/// term.
+fn has_voted_for_itself(server: &Server, term: u64, inputs: &[Input]) -> Option<bool> {
+    let mut disks = inputs.iter().map(|input| &input.disk);
+    let own = disks.find(|disk| disk.id == server.id && disk.vote_term() == term)?;
+    Some(own.has_voted_for(&server.address))
 }
 
 /// Returns whether a salvaged log without a configuration is newer than all other logs.
