@@ -40,7 +40,7 @@ pub(crate) fn run_seeds(
 ) -> Counts {
     let mut counts = Counts::new();
     let mut failed_seeds: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
-    for seed in seeds {
+    for (finished_count, seed) in (1..).zip(seeds) {
         let mut world = World::new(seed);
         if catch_unwind(AssertUnwindSafe(|| simulate(&mut world))).is_err() {
             world.violations.insert("the simulation runs to its end");
@@ -54,6 +54,9 @@ pub(crate) fn run_seeds(
         }
         for (name, count) in &world.counts {
             *counts.entry(name.clone()).or_default() += count;
+        }
+        if finished_count % 100 == 0 {
+            println!("{finished_count} seeds have run, up to seed {seed}");
         }
     }
     for (name, count) in &counts {

@@ -20,6 +20,8 @@ pub(super) struct Moment {
     pub(super) disks: Vec<Disk>,
     /// The latest acknowledged block. Its ancestors are acknowledged too.
     pub(super) head: Block,
+    /// How many times `generate` has replaced the cluster's state.
+    pub(super) generation: u32,
 }
 
 impl Moment {
@@ -33,6 +35,7 @@ impl Moment {
             members,
             disks,
             head,
+            generation: 0,
         })
     }
 

@@ -122,7 +122,10 @@ impl World {
         let head = self.write_block(moment.head);
         let members = moment.member_flags();
         let command = format!("generate {members} --unsafe-head {head}");
-        self.read_new_state(&command, &moment.members, moment.head)
+        Moment {
+            generation: moment.generation + 1,
+            ..self.read_new_state(&command, &moment.members, moment.head)
+        }
     }
 
     /// Runs a command that writes the state of `members` at `head` to `--output-dir`, and reads that
@@ -163,6 +166,7 @@ impl<'a> Cluster<'a> {
                 members,
                 disks,
                 head,
+                generation: 0,
             },
             leader: 0,
             connected: Vec::new(),
@@ -300,7 +304,10 @@ impl<'a> Cluster<'a> {
                     &["RECOVER-001", "RECOVER-002"],
                 );
                 let apply = format!("recover apply {dir}.json");
-                self.now = self.world.read_new_state(&apply, &members, head);
+                self.now = Moment {
+                    generation: self.now.generation,
+                    ..self.world.read_new_state(&apply, &members, head)
+                };
                 self.save_moment();
                 self.start();
             }

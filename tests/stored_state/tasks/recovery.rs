@@ -177,7 +177,7 @@ pub(super) fn follow_verify(world: &mut World) {
 fn fill_in_addresses(world: &mut World, command: &str, inputs: &[Input]) -> String {
     let mut command = command.to_owned();
     let members = world.present().members.servers;
-    let is_mixed = may_mix_generations(world, inputs);
+    let is_mixed = mixes_generations(inputs);
     for member in &members {
         let placeholder = format!("{}=HOST:PORT", member.id);
         let is_doubtful = (is_mixed && is_candidate_of_other_generation(member, &members, inputs))
@@ -199,12 +199,11 @@ fn may_be_unreached(member: &Server, inputs: &[Input]) -> bool {
             .any(|input| input.disk.ends_with_addition_of(&member.id))
 }
 
-/// Returns whether `inputs` can come from two runs of `generate`.
-fn may_mix_generations(world: &World, inputs: &[Input]) -> bool {
-    world.counts.get("history: SecondGeneration") > Some(&0)
-        || inputs
-            .iter()
-            .any(|input| input.origin == Origin::OtherCluster)
+/// Returns whether `inputs` come from more than one generation.
+fn mixes_generations(inputs: &[Input]) -> bool {
+    inputs
+        .windows(2)
+        .any(|pair| pair[0].generation != pair[1].generation)
 }
 
 /// Returns whether `member` has received a vote although it was no candidate, in a term that two

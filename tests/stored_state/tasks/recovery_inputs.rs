@@ -45,6 +45,8 @@ pub(super) struct Input {
     pub(super) origin: Origin,
     /// The state before any corruption.
     pub(super) disk: Disk,
+    /// The generation of `disk`, or `None` if it belongs to another cluster.
+    pub(super) generation: Option<u32>,
     /// The blocks that are readable.
     pub(super) blocks: BTreeSet<Block>,
     /// Whether corruption has changed the bytes of the log.
@@ -56,12 +58,13 @@ impl Input {
     /// has no such input.
     pub(super) fn new(world: &mut World, own: &Disk, origin: Origin) -> Option<Input> {
         let id = &own.id;
-        let disk = match origin {
+        let (disk, generation) = match origin {
             Origin::OldCopy | Origin::Backup | Origin::Restored => {
-                world.any_moment().disk(id)?.clone()
+                let moment = world.any_moment();
+                (moment.disk(id)?.clone(), Some(moment.generation))
             }
-            Origin::OtherCluster => world.generate_other_cluster().disk(id)?.clone(),
-            _ => own.clone(),
+            Origin::OtherCluster => (world.generate_other_cluster().disk(id)?.clone(), None),
+            _ => (own.clone(), Some(world.present().generation)),
         };
         let disks = slice::from_ref(&disk);
         let mut blocks = disk.blocks();
@@ -116,6 +119,7 @@ impl Input {
             path,
             origin,
             disk,
+            generation,
             blocks,
         })
     }
