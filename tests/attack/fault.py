@@ -4,7 +4,7 @@ import os
 import shutil
 import sys
 
-from attack import Scene, backup, digest, fail, finish, must, reset, run, servers, stages
+from attack import Scene, backup, digest, fail, finish, must, reset, run, run_with_fault, servers, stages
 
 CALLS = (
     "renameat2 renameat rename mkdirat mkdir openat write pwrite64 fsync fdatasync unlinkat unlink fchmod fchmodat fchownat"
@@ -17,18 +17,12 @@ FAULTS = sys.argv[1:] or ["signal=KILL", "error=ENOSPC", "error=EIO", "error=EAC
 
 def at_each_call(command, fault, prepare):
     """Runs the command again and again, with the fault at one call after the other; yields each run and where that was."""
-    is_kill = fault.startswith("signal")
-    # With the filter, strace stops only at the traced call, which is much faster. But it then injects no signal.
-    options = ["-f", "-qq"] if is_kill else ["-f", "-qq", "--seccomp-bpf"]
     has_injected = False
     for call in CALLS:
         for number in range(1, 200):
             prepare()
-            strace = ["strace", *options, "-o", "trace", "-e", f"trace={call}", "-e", f"inject={call}:{fault}:when={number}"]
-            done = run(*command, under=strace)
-            with open("trace", encoding="utf-8", errors="replace") as trace:
-                was_injected = "INJECTED" in trace.read()
-            if (is_kill and done.returncode not in (-9, 137)) or not (is_kill or was_injected):
+            done = run_with_fault(command, call, fault, number)
+            if done is None:
                 break
             if done.returncode in (101, 134):
                 fail(*command[:2], call, number, fault, "panicked:", done.stderr[:300])
