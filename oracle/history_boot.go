@@ -71,7 +71,7 @@ func bootHistory(job historyJob, blocks blockChain) (*bootResult, error) {
 	result.FirstLeader = cluster.firstLeader.get()
 	result.IsStuck = leader == nil
 	if leader != nil {
-		result.recordBlocks(leader.fsm.appliedNumbers(), onDisk)
+		result.recordBlocks(leader.fsm.appliedBlocks(), onDisk)
 		result.Diverged = append(result.Diverged, cluster.findDiverged(leader, job.Boot.Servers)...)
 	}
 	return result, cluster.failOverAndStop(leader)
@@ -225,17 +225,17 @@ func (n *historyNode) expectedReplicas(ids []string, running map[string]*history
 }
 
 // blockNumbersOnDisk returns the numbers of all blocks in the logs and snapshots of the servers.
-func blockNumbersOnDisk(dir string, ids []string) map[uint64]bool {
-	numbers := map[uint64]bool{}
+func blockNumbersOnDisk(dir string, ids []string) blockRanges {
+	var numbers blockRanges
 	for _, id := range ids {
 		// Unreadable state is skipped here, because it is reported when the server starts.
-		_ = catchPanic(func() error { return collectBlockNumbers(filepath.Join(dir, id), numbers) })
+		_ = catchPanic(func() error { return collectBlockNumbers(filepath.Join(dir, id), &numbers) })
 	}
 	return numbers
 }
 
 // collectBlockNumbers adds the numbers of the blocks in one server's snapshots and log to numbers.
-func collectBlockNumbers(dir string, numbers map[uint64]bool) error {
+func collectBlockNumbers(dir string, numbers *blockRanges) error {
 	if err := requireFile(filepath.Join(dir, logFile)); err != nil {
 		return err
 	}
@@ -252,7 +252,7 @@ func collectBlockNumbers(dir string, numbers map[uint64]bool) error {
 }
 
 // collectFromSnapshots adds the numbers of the blocks in all readable snapshots to numbers.
-func collectFromSnapshots(dir string, numbers map[uint64]bool) error {
+func collectFromSnapshots(dir string, numbers *blockRanges) error {
 	snapshots, err := raft.NewFileSnapshotStoreWithLogger(dir, 1, hclog.NewNullLogger())
 	if err != nil {
 		return err
@@ -267,15 +267,13 @@ func collectFromSnapshots(dir string, numbers map[uint64]bool) error {
 		if err != nil || restored.Restore(content) != nil {
 			continue
 		}
-		for _, number := range restored.numbers {
-			numbers[number] = true
-		}
+		*numbers = append(*numbers, restored.applied...)
 	}
 	return nil
 }
 
 // collectFromLog adds the numbers of the blocks in all readable log entries to numbers.
-func collectFromLog(log *boltStore, numbers map[uint64]bool) error {
+func collectFromLog(log *boltStore, numbers *blockRanges) error {
 	first, last, err := indexRange(log)
 	if err != nil {
 		return err
@@ -287,9 +285,7 @@ func collectFromLog(log *boltStore, numbers map[uint64]bool) error {
 			replayed.Apply(&entry)
 		}
 	}
-	for _, number := range replayed.numbers {
-		numbers[number] = true
-	}
+	*numbers = append(*numbers, replayed.applied...)
 	return nil
 }
 
@@ -360,18 +356,18 @@ func (c *bootedCluster) commitBlock(number uint64) *historyNode {
 }
 
 // recordBlocks derives the head and the lost blocks from the blocks that the leader has applied.
-func (r *bootResult) recordBlocks(applied []uint64, onDisk map[uint64]bool) {
-	for _, number := range applied {
-		if number != probeBlockNumber {
-			r.Head = max(r.Head, number)
+func (r *bootResult) recordBlocks(applied, onDisk blockRanges) {
+	for _, blocks := range applied {
+		if blocks.last != probeBlockNumber {
+			r.Head = max(r.Head, blocks.last)
 		}
 	}
 	for _, number := range r.Acked {
-		if slices.Contains(applied, number) {
+		if applied.contains(number) {
 			continue
 		}
 		r.Lost = append(r.Lost, number)
-		if onDisk[number] {
+		if onDisk.contains(number) {
 			r.LostButOnDisk = append(r.LostButOnDisk, number)
 		}
 	}
@@ -386,7 +382,7 @@ func (c *bootedCluster) findDiverged(leader *historyNode, ids []string) []string
 		var diverged []string
 		for _, id := range pending {
 			n, isRunning := c.running[id]
-			if isRunning && !slices.Equal(n.fsm.appliedNumbers(), leader.fsm.appliedNumbers()) {
+			if isRunning && !slices.Equal(n.fsm.appliedBlocks(), leader.fsm.appliedBlocks()) {
 				diverged = append(diverged, id)
 			}
 		}

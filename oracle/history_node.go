@@ -5,11 +5,11 @@ package main
 
 import (
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -65,77 +65,83 @@ func (c blockChain) envelope(number uint64) []byte {
 	return envelope
 }
 
+// blockRange holds consecutive block numbers, including both bounds.
+type blockRange struct{ first, last uint64 }
+
+// blockRanges holds block numbers in the order in which they were applied.
+type blockRanges []blockRange
+
+// with appends a block number. A sequencer's retry of the previous block changes nothing. Every
+// probe counts, so that a follower that misses one differs from its leader.
+func (r blockRanges) with(number uint64) blockRanges {
+	if len(r) > 0 && number != probeBlockNumber {
+		if previous := &r[len(r)-1]; number == previous.last || number == previous.last+1 {
+			previous.last = number
+			return r
+		}
+	}
+	return append(r, blockRange{number, number})
+}
+
+// contains reports whether the block number is in one of the ranges.
+func (r blockRanges) contains(number uint64) bool {
+	return slices.ContainsFunc(r, func(b blockRange) bool { return b.first <= number && number <= b.last })
+}
+
 // historyFSM is a state machine that records the last envelope and the numbers of all applied
 // blocks.
+//
+// Its snapshot is the last envelope alone, like op-conductor's, because the program under test reads
+// it. A simulation takes snapshots only of logs that skip no block, so a snapshot stands for all
+// blocks up to its own.
 type historyFSM struct {
 	mu      sync.Mutex
 	last    []byte
-	numbers []uint64
+	applied blockRanges
 }
 
 // Apply implements raft.FSM.
 func (f *historyFSM) Apply(log *raft.Log) interface{} {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.last = append([]byte{}, log.Data...)
+	f.last = slices.Clone(log.Data)
 	if len(log.Data) >= blockNumberOffset+8 {
-		f.numbers = append(f.numbers, binary.LittleEndian.Uint64(log.Data[blockNumberOffset:]))
+		f.applied = f.applied.with(binary.LittleEndian.Uint64(log.Data[blockNumberOffset:]))
 	}
 	return nil
 }
 
-// appliedNumbers returns a copy of the block numbers, in the order in which they were applied.
-func (f *historyFSM) appliedNumbers() []uint64 {
+// appliedBlocks returns a copy of the applied block numbers.
+func (f *historyFSM) appliedBlocks() blockRanges {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return append([]uint64{}, f.numbers...)
+	return slices.Clone(f.applied)
 }
 
-// Snapshot implements raft.FSM. Like op-conductor's, the snapshot starts with the last envelope. It
-// continues with all block numbers as JSON, and the length of that JSON as a big-endian uint32.
+// Snapshot implements raft.FSM.
 func (f *historyFSM) Snapshot() (raft.FSMSnapshot, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	numbers, err := json.Marshal(f.numbers)
-	// A trailer with the length of whole withdrawals would decode as a part of the block, and so
-	// change its hash.
-	const withdrawalLen = 44
-	if (len(numbers)+4)%withdrawalLen == 0 {
-		numbers = append([]byte(" "), numbers...)
-	}
-	state := append([]byte{}, f.last...)
-	state = append(state, numbers...)
-	state = binary.BigEndian.AppendUint32(state, uint32(len(numbers)))
-	return fsmSnapshot(state), err
+	return fsmSnapshot(f.last), nil
 }
 
-// Restore implements raft.FSM.
+// Restore implements raft.FSM. Like op-conductor v0.9.9, it accepts an empty snapshot.
 func (f *historyFSM) Restore(content io.ReadCloser) error {
 	defer content.Close()
 	state, err := io.ReadAll(content)
 	if err != nil {
 		return err
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.numbers, f.last = nil, state
-	if len(state) < 4 {
-		return errors.New("a state of another kind")
-	}
-	// Snapshots from op-conductor or from a recovery plan hold only the envelope, so they lack the
-	// closing bracket of the JSON list.
-	if len(state) >= blockNumberOffset+8 && state[len(state)-5] != ']' {
-		f.numbers = []uint64{binary.LittleEndian.Uint64(state[blockNumberOffset:])}
-		return nil
-	}
-	end := len(state) - 4
-	start := end - int(binary.BigEndian.Uint32(state[end:]))
-	if start <= 0 {
-		// op-conductor can't restore a state without an envelope either.
+	var applied blockRanges
+	if len(state) >= blockNumberOffset+8 {
+		applied = blockRanges{{1, binary.LittleEndian.Uint64(state[blockNumberOffset:])}}
+	} else if len(state) > 0 {
 		return errors.New("no envelope in the state")
 	}
-	f.last = state[:start]
-	return json.Unmarshal(state[start:end], &f.numbers)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.last, f.applied = state, applied
+	return nil
 }
 
 // historyNode is a Raft server that runs in this process, on an in-memory transport.
