@@ -85,7 +85,7 @@ fn check_node_identity(devnet: &Devnet) {
     let sequencer_url = devnet.node_url(SEQUENCER);
     assert_contract(
         "op-node lists `admin` in its response to `rpc_modules`. kona-node lacks that method, and \
-         some of its releases start sequencing without checking the hash.",
+         before v1.10.0 starts sequencing without checking the hash or the leadership.",
         has_rpc_module(&sequencer_url, "admin"),
     );
     assert_contract(
