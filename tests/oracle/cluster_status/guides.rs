@@ -256,10 +256,19 @@ impl MonitoredCluster {
         });
     }
 
+    /// Repeats each form of `status` until it reports `state`, as text or as a metric.
+    fn wait_for_status(&self, commands: Vec<String>, state: &str, exit_code: i32) {
+        let (metrics, text): (Vec<String>, Vec<String>) = commands
+            .into_iter()
+            .partition(|command| command.contains("--format prometheus"));
+        self.wait_for_output(&text, &state.to_uppercase(), exit_code);
+        self.wait_for_output(&metrics, &state_sample(state), exit_code);
+    }
+
     /// Runs the cron jobs until the metrics show the cluster in `state`, and returns all metrics.
     fn wait_for_metrics(&self, cron_jobs: &str, state: &str) -> String {
         let script = format!("{cron_jobs}cat $DIR/*.prom");
-        let sample = format!("state=\"{state}\"}} 1\n");
+        let sample = state_sample(state);
         wait_for(&sample, || {
             let metrics = self.run(&script).stdout;
             metrics.contains(&sample).then_some(metrics)
@@ -274,6 +283,11 @@ impl MonitoredCluster {
             .find(|path| path.join("manifest.json").exists())
             .unwrap()
     }
+}
+
+/// Returns the end of the metric's line that shows the cluster in `state`.
+fn state_sample(state: &str) -> String {
+    format!("state=\"{state}\"}} 1\n")
 }
 
 /// Overwrites the content of a file with zeros, in place.
@@ -296,7 +310,7 @@ pub(super) fn check_monitoring_commands() {
 
 fn check_healthy_cluster(monitored: &MonitoredCluster, commands: &MonitoringCommands) {
     let status: Vec<String> = commands.status.iter().map(ToString::to_string).collect();
-    monitored.wait_for_output(&status, "HEALTHY", 0);
+    monitored.wait_for_status(status, "healthy", 0);
     monitored.wait_for_output(from_ref(&commands.health_request), "\"result\":true", 0);
 
     let in_container = commands
@@ -343,7 +357,7 @@ fn wait_for_failed_status(
         .iter()
         .map(|command| command.replace("--wait 5m", "--wait 1s"))
         .collect();
-    monitored.wait_for_output(&status, state, 1);
+    monitored.wait_for_status(status, state, 1);
 }
 
 fn check_stopped_node(monitored: &mut MonitoredCluster, commands: &MonitoringCommands) {
@@ -352,7 +366,7 @@ fn check_stopped_node(monitored: &mut MonitoredCluster, commands: &MonitoringCom
         .devnet
         .stop_program(&monitored.host, "op-node");
     monitored.wait_for_output(from_ref(&commands.health_request), "\"result\":false", 0);
-    wait_for_failed_status(monitored, commands, "DEGRADED");
+    wait_for_failed_status(monitored, commands, "degraded");
     assert_active_alerts(
         &monitored.wait_for_metrics(&commands.cron_jobs, "degraded"),
         &[
@@ -371,7 +385,7 @@ fn check_corrupt_backup(monitored: &MonitoredCluster, commands: &MonitoringComma
 /// The backup is still corrupt, so its alert is active too.
 fn check_halted_chain(monitored: &MonitoredCluster, commands: &MonitoringCommands) {
     monitored.cluster.halt_chain();
-    wait_for_failed_status(monitored, commands, "HALTED");
+    wait_for_failed_status(monitored, commands, "halted");
     assert_active_alerts(
         &monitored.wait_for_metrics(&commands.cron_jobs, "halted"),
         &[
