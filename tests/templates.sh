@@ -4,7 +4,7 @@
 # Installs actionlint (with Go) and gitlab-ci-local (with npm, for Node 20 or newer) into target/ci when they aren't on the PATH.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-root=$PWD program=$(realpath "${1:-target/debug}") targets=${2:-raft:1.7.3}
+root=$PWD program=$(realpath "${1:-${CARGO_TARGET_DIR:-target}/debug}") targets=${2:-raft:1.7.3}
 tools=$root/target/ci
 export PATH=$PATH:$tools/bin:$tools/node_modules/.bin
 command -v actionlint >/dev/null || GOBIN=$tools/bin go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
