@@ -78,7 +78,7 @@ struct MonitoringCommands {
     /// The commands besides the alert that fail on corrupt state.
     state_checks: [&'static str; 2],
     verify_backups: &'static str,
-    latest_backup_time: &'static str,
+    backup_age_alert: &'static str,
 }
 
 impl MonitoringCommands {
@@ -95,11 +95,11 @@ impl MonitoringCommands {
                 find_command(BACKUP_GUIDE, "op-conductor-init backup "),
             ],
             verify_backups: find_command(BACKUP_GUIDE, "op-conductor-init backups verify "),
-            latest_backup_time: find_command(MONITORING_GUIDE, "op-conductor-init backups list "),
+            backup_age_alert: find_command(MONITORING_GUIDE, "op-conductor-init backups list "),
         };
         for line in code_lines(MONITORING_GUIDE, "sh") {
             let is_tested = commands.status.contains(line)
-                || [commands.corruption_alert, commands.latest_backup_time].contains(&line);
+                || [commands.corruption_alert, commands.backup_age_alert].contains(&line);
             assert!(is_tested, "this command needs a test: {line}");
         }
         commands
@@ -265,12 +265,16 @@ impl MonitoredCluster {
         self.wait_for_output(&metrics, &state_sample(state), exit_code);
     }
 
+    /// Runs the cron jobs once, and prints the metrics that they have written.
+    fn collect_metrics(&self, cron_jobs: &str) -> RunOutput {
+        self.run(&format!("{cron_jobs}cat $DIR/*.prom"))
+    }
+
     /// Runs the cron jobs until the metrics show the cluster in `state`, and returns all metrics.
     fn wait_for_metrics(&self, cron_jobs: &str, state: &str) -> String {
-        let script = format!("{cron_jobs}cat $DIR/*.prom");
         let sample = state_sample(state);
         wait_for(&sample, || {
-            let metrics = self.run(&script).stdout;
+            let metrics = self.collect_metrics(cron_jobs).stdout;
             metrics.contains(&sample).then_some(metrics)
         })
     }
@@ -325,6 +329,7 @@ fn check_healthy_cluster(monitored: &MonitoredCluster, commands: &MonitoringComm
         monitored.run(command).expect_exit(0);
     }
     monitored.run(commands.verify_backups).expect_exit(0);
+    monitored.run(commands.backup_age_alert).expect_exit(0);
     assert_latest_backup_is_the_first(monitored, commands);
     // This cluster has no watchers.
     assert_active_alerts(
@@ -333,7 +338,7 @@ fn check_healthy_cluster(monitored: &MonitoredCluster, commands: &MonitoringComm
     );
 }
 
-/// Asserts that the guide's command prints the creation time of the healthy cluster's backup.
+/// Asserts that the guide's metrics have the creation time of the healthy cluster's backup.
 fn assert_latest_backup_is_the_first(monitored: &MonitoredCluster, commands: &MonitoringCommands) {
     let manifest = fs::read(monitored.backup_dir().join("manifest.json")).unwrap();
     let manifest: Value = serde_json::from_slice(&manifest).unwrap();
@@ -342,7 +347,7 @@ fn assert_latest_backup_is_the_first(monitored: &MonitoredCluster, commands: &Mo
         "latest_backup_timestamp_seconds{{directory=\"backups\",server=\"s1\"}} {}\n",
         created.as_second()
     );
-    let output = monitored.run(commands.latest_backup_time);
+    let output = monitored.collect_metrics(&commands.cron_jobs);
     assert!(output.stdout.contains(&sample), "{sample}{output}");
 }
 
@@ -405,6 +410,8 @@ fn check_corrupt_state(monitored: &MonitoredCluster, commands: &MonitoringComman
     }
     // The backup job has failed, so the time of the latest backup must not advance.
     assert_latest_backup_is_the_first(monitored, commands);
+    let shorter_limit = commands.backup_age_alert.replace("26h", "5s");
+    monitored.run(&shorter_limit).expect_exit(1);
 }
 
 /// Raft refuses a lease timeout that is longer than the heartbeat timeout.
