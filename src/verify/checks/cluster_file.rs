@@ -150,6 +150,12 @@ fn has_gained_members(node: &Node, listed: &Configuration) -> bool {
     node.has_been_used() && present.count() >= listed.quorum()
 }
 
+/// Returns whether `file` is left over from another generation of the cluster of `nodes`.
+pub(crate) fn is_outdated_cluster_file(file: &ClusterFile, nodes: &[Node]) -> bool {
+    let findings = check_initial_members(file, nodes);
+    findings.iter().any(is_about_outdated_file)
+}
+
 /// Returns whether `finding` blames an outdated `cluster.json`, and not the server's state.
 pub(crate) fn is_about_outdated_file(finding: &Finding) -> bool {
     finding.is(FindingId::ForeignState) && finding.place.file.as_deref() == Some(CLUSTER_FILE)

@@ -62,6 +62,41 @@ fn file_is_not_blamed_for_a_server_that_is_alone() {
 }
 
 #[test]
+fn restore_of_a_backup_without_the_file_removes_it_only_if_it_is_outdated() {
+    let cases = [
+        (ABC, "state", true),
+        (ABC, "state --node b --allow GUARD-005", true),
+        (&["a"], "state", false),
+    ];
+    for (ids, destination, is_removed) in cases {
+        let cluster = bootstrapped(ids);
+        let dir = temp_dir();
+        symlink(cluster.path(), dir.path().join("old")).unwrap();
+        let file = dir.path().join("state/cluster.json");
+        fs::create_dir(dir.path().join("state")).unwrap();
+        fs::copy(cluster.path().join("cluster.json"), &file).unwrap();
+        fs::remove_file(cluster.path().join("cluster.json")).unwrap();
+        let content = fs::read(&file).unwrap();
+        run_line(dir.path(), "backup old backups").expect_exit(0);
+
+        let restore = format!("restore backups {destination} --force");
+        run_line(dir.path(), &format!("{restore} --dry-run")).expect_exit(0);
+        assert!(file.exists());
+        let restored = run_line(dir.path(), &restore).expect_exit(0);
+        assert_eq!(file.exists(), !is_removed, "{restored}");
+        assert_eq!(restored.to_string().contains("CLUSTER-009"), is_removed);
+        let verified = run_line(dir.path(), "verify state");
+        assert_eq!(verified.stdout.contains("CLUSTER-007"), !is_removed);
+
+        if is_removed {
+            let (_, point) = restored.stdout.split_once(" undo state ").unwrap();
+            run_line(dir.path(), &format!("undo state {} --force", point.trim())).expect_exit(0);
+            assert_eq!(fs::read(&file).unwrap(), content);
+        }
+    }
+}
+
+#[test]
 fn refused_restore_names_the_way_forward() {
     let cluster = bootstrapped(ABC);
     let dir = temp_dir();
