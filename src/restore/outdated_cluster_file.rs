@@ -1,37 +1,51 @@
-//! Removes a `cluster.json` that describes the replaced state, if the restore brings no such file.
+//! Handles a `cluster.json` that describes the replaced state, if the restore brings no such file.
 //!
-//! That happens when a cluster was bootstrapped and backed up, and was later generated again. Only a
-//! file that `verify` would call outdated is removed. Any other difference can be the only sign that
-//! the backup belongs to another cluster, so that file stays. So does the file beside a server's
-//! directory of which only the contents are replaced, because it is outside the replacement.
+//! That happens when a cluster was bootstrapped and backed up, and was later generated again. The
+//! file is removed only where the backup's own file would have replaced it, and only if `verify`
+//! calls it outdated for the restored servers. Any other difference can be the only sign that the
+//! backup belongs to another cluster. A file with a network name stays too, because GUARD-014 needs
+//! the name, and no other file has it.
 
-use super::Error;
 use super::destination::Destinations;
 use crate::report::{Finding, FindingId};
-use crate::state::{CLUSTER_FILE, RootKind, Stage, StoredClusterFile, read_cluster_file};
-use crate::verify::{Report, is_outdated_cluster_file};
+use crate::state::{CLUSTER_FILE, Node, RootKind, Stage, StoredClusterFile, read_cluster_file};
+use crate::verify::is_outdated_cluster_file;
 
-/// Makes the commit of `stage` remove the destination's file if it is outdated for the staged
-/// servers of `report`, and adds a warning about that.
-pub(super) fn remove_outdated_cluster_file(
+/// Returns a warning if the destination's file is outdated for the `restored` servers. Where
+/// possible, the commit of `stage` then removes that file.
+pub(super) fn retire_outdated_cluster_file(
     stage: &mut Stage,
     destinations: &Destinations,
-    report: &mut Report,
-) -> Result<(), Error> {
-    let is_restored = stage.files.entry_names().any(|name| name == CLUSTER_FILE);
-    if is_restored || destinations.targets.root_kind != RootKind::Cluster {
-        return Ok(());
+    restored: &[Node],
+) -> Option<Finding> {
+    let is_staged = stage.files.entry_names().any(|name| name == CLUSTER_FILE);
+    if is_staged || destinations.targets.root_kind != RootKind::Cluster {
+        return None;
     }
+    // A restore does not need the file, so it does not fail if the file cannot be read or removed.
     let path = stage.files.root().locate_after_recovery(CLUSTER_FILE);
-    // A restore does not need the file, so an unreadable one is left to `verify`.
-    if let Ok(StoredClusterFile::Valid(file)) = read_cluster_file(&path)
-        && is_outdated_cluster_file(&file, &report.nodes)
-    {
-        stage.files.remove(CLUSTER_FILE)?;
-        let message = "the file does not describe the restored state, so the restore removes it, \
-                       with any network name in it";
-        let warning = Finding::warning(FindingId::ClusterFileUnusable, message);
-        report.add([warning.in_file(CLUSTER_FILE)]);
+    let Ok(StoredClusterFile::Valid(file)) = read_cluster_file(&path) else {
+        return None;
+    };
+    if !is_outdated_cluster_file(&file, restored) {
+        return None;
     }
-    Ok(())
+    let is_removed = destinations.restores_cluster_file
+        && file.network.is_none()
+        && stage.files.remove(CLUSTER_FILE).is_ok();
+
+    let (consequence, hint) = if is_removed {
+        (
+            "the restore removes it",
+            "check that the backup is of your cluster",
+        )
+    } else {
+        (
+            "`verify` and `backup` will fail with CLUSTER-007",
+            "if the backup is of your cluster, move the file away when all servers are restored",
+        )
+    };
+    let message = format!("the file does not describe the restored state, so {consequence}");
+    let warning = Finding::warning(FindingId::ClusterFileUnusable, message);
+    Some(warning.in_file(CLUSTER_FILE).hint(hint))
 }

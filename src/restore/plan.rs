@@ -11,7 +11,7 @@ use crate::payload::{Head, reports_unknown_head};
 use crate::raft::{META_FILE, STATE_FILE};
 use crate::report::{Finding, FindingId, Severity, lossy_path};
 use crate::state::dir::SNAPSHOTS_DIR;
-use crate::state::{ReplacementTargets, Stage, StateDir, Validity};
+use crate::state::{CLUSTER_FILE, ReplacementTargets, Stage, StateDir, Validity};
 
 /// The safety checks which report that a restore could lose data.
 const DATA_LOSS_CHECKS: [FindingId; 5] = [
@@ -172,8 +172,8 @@ pub(super) fn total_len(files: &[RestoredFile]) -> u64 {
         .fold(0, u64::saturating_add)
 }
 
-/// Returns a change for each file in `written` and for each other existing Raft file, sorted by
-/// path.
+/// Returns a change for each file in `written` and for each other file that the restore
+/// replaces, sorted by path.
 pub(super) fn list_file_changes(
     written: Vec<RestoredFile>,
     targets: &ReplacementTargets,
@@ -188,7 +188,12 @@ pub(super) fn list_file_changes(
         });
     }
 
-    for existing in targets.dirs().iter().flat_map(raft_file_paths) {
+    let mut existing_paths: Vec<PathBuf> =
+        targets.dirs().iter().flat_map(raft_file_paths).collect();
+    if stage.files.entry_names().any(|name| name == CLUSTER_FILE) {
+        existing_paths.push(targets.root.join(CLUSTER_FILE));
+    }
+    for existing in existing_paths {
         let Ok(path) = existing.strip_prefix(&targets.root) else {
             continue;
         };

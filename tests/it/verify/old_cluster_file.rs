@@ -2,6 +2,9 @@
 
 use std::fs;
 use std::os::unix::fs::symlink;
+use std::path::Path;
+
+use tempfile::TempDir;
 
 use super::findings::fixture::{GeneratedCluster, encode_voters};
 use super::fixture::json_report;
@@ -10,6 +13,7 @@ use crate::common::program::launcher;
 use crate::common::temp_dir;
 use crate::fixtures::cluster::{ABC, Cluster, block_chain};
 use crate::fixtures::command_line::run_line;
+use op_conductor_init::cluster::ClusterFile;
 use op_conductor_init::raft::LogType;
 
 /// Returns servers that `a` has bootstrapped, beside the cluster.json of a generated cluster.
@@ -61,39 +65,82 @@ fn file_is_not_blamed_for_a_server_that_is_alone() {
     );
 }
 
+/// Returns a directory with `backups` of the bootstrapped servers `ids`, which have no cluster.json,
+/// and with the file of a generated cluster in `state`.
+fn backup_and_later_file(ids: &[&str]) -> TempDir {
+    let cluster = bootstrapped(ids);
+    let dir = temp_dir();
+    symlink(cluster.path(), dir.path().join("old")).unwrap();
+    let file = cluster.path().join("cluster.json");
+    fs::create_dir(dir.path().join("state")).unwrap();
+    fs::copy(&file, dir.path().join("state/cluster.json")).unwrap();
+    fs::remove_file(file).unwrap();
+    run_line(dir.path(), "backup old backups").expect_exit(0);
+    dir
+}
+
+fn set_network(file: &Path, network: Option<&str>) {
+    let mut content = ClusterFile::decode(&fs::read(file).unwrap()).unwrap();
+    content.network = network.map(str::to_owned);
+    fs::write(file, content.encode()).unwrap();
+}
+
 #[test]
-fn restore_of_a_backup_without_the_file_removes_it_only_if_it_is_outdated() {
+fn restore_removes_the_outdated_file_and_undo_brings_it_back() {
+    let dir = backup_and_later_file(ABC);
+    let file = dir.path().join("state/cluster.json");
+    set_network(&file, None);
+    let content = fs::read(&file).unwrap();
+
+    let preview = run_line(dir.path(), "restore backups state --dry-run").expect_exit(0);
+    let is_removal = |line: &str| line.starts_with("cluster.json") && line.ends_with("removed");
+    assert!(preview.stdout.lines().any(is_removal), "{preview}");
+    assert!(file.exists());
+
+    let restored = run_line(dir.path(), "restore backups state --force").expect_exit(0);
+    assert!(restored.stdout.contains("CLUSTER-009"), "{restored}");
+    run_line(dir.path(), "verify state").expect_exit(0);
+
+    let (_, point) = restored.stdout.split_once(" undo state ").unwrap();
+    run_line(dir.path(), &format!("undo state {} --force", point.trim())).expect_exit(0);
+    assert_eq!(fs::read(&file).unwrap(), content);
+}
+
+#[test]
+fn restore_warns_about_an_outdated_file_that_must_stay() {
     let cases = [
-        (ABC, "state", true),
-        (ABC, "state --node b --allow GUARD-005", true),
-        (&["a"], "state", false),
+        (Some("mainnet"), false, ""),
+        (None, true, ""),
+        (None, false, "--node b --allow GUARD-005"),
     ];
-    for (ids, destination, is_removed) in cases {
-        let cluster = bootstrapped(ids);
-        let dir = temp_dir();
-        symlink(cluster.path(), dir.path().join("old")).unwrap();
+    for (network, is_link, flags) in cases {
+        let dir = backup_and_later_file(ABC);
         let file = dir.path().join("state/cluster.json");
-        fs::create_dir(dir.path().join("state")).unwrap();
-        fs::copy(cluster.path().join("cluster.json"), &file).unwrap();
-        fs::remove_file(cluster.path().join("cluster.json")).unwrap();
-        let content = fs::read(&file).unwrap();
-        run_line(dir.path(), "backup old backups").expect_exit(0);
-
-        let restore = format!("restore backups {destination} --force");
-        run_line(dir.path(), &format!("{restore} --dry-run")).expect_exit(0);
-        assert!(file.exists());
-        let restored = run_line(dir.path(), &restore).expect_exit(0);
-        assert_eq!(file.exists(), !is_removed, "{restored}");
-        assert_eq!(restored.to_string().contains("CLUSTER-009"), is_removed);
-        let verified = run_line(dir.path(), "verify state");
-        assert_eq!(verified.stdout.contains("CLUSTER-007"), !is_removed);
-
-        if is_removed {
-            let (_, point) = restored.stdout.split_once(" undo state ").unwrap();
-            run_line(dir.path(), &format!("undo state {} --force", point.trim())).expect_exit(0);
-            assert_eq!(fs::read(&file).unwrap(), content);
+        set_network(&file, network);
+        if is_link {
+            fs::rename(&file, dir.path().join("linked.json")).unwrap();
+            symlink("../linked.json", &file).unwrap();
         }
+        run_line(
+            dir.path(),
+            &format!("restore backups state --force {flags}"),
+        )
+        .expect_exit(0)
+        .expect_in_stdout("CLUSTER-009");
+        run_line(dir.path(), "verify state")
+            .expect_exit(1)
+            .expect_in_stdout("CLUSTER-007");
     }
+}
+
+#[test]
+fn restore_keeps_the_file_that_exposes_a_server_that_is_alone() {
+    let dir = backup_and_later_file(&["a"]);
+    set_network(&dir.path().join("state/cluster.json"), None);
+    run_line(dir.path(), "restore backups state --force").expect_exit(0);
+    run_line(dir.path(), "verify state")
+        .expect_exit(1)
+        .expect_in_stdout("CLUSTER-007");
 }
 
 #[test]
