@@ -249,6 +249,11 @@ impl Staging {
         self.entries.iter().map(|entry| entry.name.as_str())
     }
 
+    /// Returns whether the commit writes or removes the entry `name`.
+    pub(crate) fn changes_entry(&self, name: &str) -> bool {
+        self.entry_names().any(|entry| entry == name)
+    }
+
     /// Returns the location of `path` in the stage, where it can be read until the commit.
     pub fn staged_path(&self, path: impl AsRef<Path>) -> PathBuf {
         self.new_tree.top().path().join(path)

@@ -13,12 +13,12 @@ use crate::verify::is_outdated_cluster_file;
 
 /// Returns a warning if the destination's file is outdated for the `restored` servers. Where
 /// possible, the commit of `stage` then removes that file.
-pub(super) fn retire_outdated_cluster_file(
+pub(super) fn handle_outdated_cluster_file(
     stage: &mut Stage,
     destinations: &Destinations,
     restored: &[Node],
 ) -> Option<Finding> {
-    let is_staged = stage.files.entry_names().any(|name| name == CLUSTER_FILE);
+    let is_staged = stage.files.changes_entry(CLUSTER_FILE);
     if is_staged || destinations.targets.root_kind != RootKind::Cluster {
         return None;
     }

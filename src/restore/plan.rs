@@ -190,7 +190,7 @@ pub(super) fn list_file_changes(
 
     let mut existing_paths: Vec<PathBuf> =
         targets.dirs().iter().flat_map(raft_file_paths).collect();
-    if stage.files.entry_names().any(|name| name == CLUSTER_FILE) {
+    if stage.files.changes_entry(CLUSTER_FILE) {
         existing_paths.push(targets.root.join(CLUSTER_FILE));
     }
     for existing in existing_paths {

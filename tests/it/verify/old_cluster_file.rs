@@ -93,8 +93,11 @@ fn restore_removes_the_outdated_file_and_undo_brings_it_back() {
     let content = fs::read(&file).unwrap();
 
     let preview = run_line(dir.path(), "restore backups state --dry-run").expect_exit(0);
-    let is_removal = |line: &str| line.starts_with("cluster.json") && line.ends_with("removed");
-    assert!(preview.stdout.lines().any(is_removal), "{preview}");
+    let mut lines = preview.stdout.lines();
+    assert!(
+        lines.any(|line| line.starts_with("cluster.json") && line.ends_with("removed")),
+        "{preview}"
+    );
     assert!(file.exists());
 
     let restored = run_line(dir.path(), "restore backups state --force").expect_exit(0);
