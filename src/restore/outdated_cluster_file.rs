@@ -1,10 +1,10 @@
 //! Handles a `cluster.json` that describes the replaced state, if the restore brings no such file.
 //!
 //! That happens when a cluster was bootstrapped and backed up, and was later generated again. The
-//! file is removed only where the backup's own file would have replaced it, and only if `verify`
-//! calls it outdated for the restored servers. Any other difference can be the only sign that the
-//! backup belongs to another cluster. A file with a network name stays too, because GUARD-014 needs
-//! the name, and no other file has it.
+//! file is removed only if `verify` calls it outdated for the restored servers. Any other difference
+//! can be the only sign that the backup belongs to another cluster. The file also stays if it lists
+//! a server that is not restored, because it may still describe that server, or if it has a network
+//! name, which GUARD-014 needs and no other file has.
 
 use super::destination::Destinations;
 use crate::report::{Finding, FindingId};
@@ -30,7 +30,9 @@ pub(super) fn handle_outdated_cluster_file(
     if !is_outdated_cluster_file(&file, restored) {
         return None;
     }
+    let names = &destinations.targets.names;
     let is_removed = destinations.restores_cluster_file
+        && file.servers.iter().all(|server| names.contains(&server.id))
         && file.network.is_none()
         && stage.files.remove(CLUSTER_FILE).is_ok();
 

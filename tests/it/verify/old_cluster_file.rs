@@ -65,9 +65,10 @@ fn file_is_not_blamed_for_a_server_that_is_alone() {
     );
 }
 
-/// Returns a directory with `backups` of the bootstrapped servers `ids`, which have no cluster.json,
-/// and with the file of a generated cluster in `state`.
-fn backup_and_later_file(ids: &[&str]) -> TempDir {
+/// Returns a directory with the cluster.json of a generated cluster in `state`, and with a backup of
+/// `source` in `backups`. The source is in `old`, which has the bootstrapped servers `ids` and no
+/// cluster.json.
+fn backup_and_later_file(ids: &[&str], source: &str) -> TempDir {
     let cluster = bootstrapped(ids);
     let dir = temp_dir();
     symlink(cluster.path(), dir.path().join("old")).unwrap();
@@ -75,7 +76,7 @@ fn backup_and_later_file(ids: &[&str]) -> TempDir {
     fs::create_dir(dir.path().join("state")).unwrap();
     fs::copy(&file, dir.path().join("state/cluster.json")).unwrap();
     fs::remove_file(file).unwrap();
-    run_line(dir.path(), "backup old backups").expect_exit(0);
+    run_line(dir.path(), &format!("backup {source} backups")).expect_exit(0);
     dir
 }
 
@@ -87,7 +88,7 @@ fn set_network(file: &Path, network: Option<&str>) {
 
 #[test]
 fn restore_removes_the_outdated_file_and_undo_brings_it_back() {
-    let dir = backup_and_later_file(ABC);
+    let dir = backup_and_later_file(ABC, "old");
     let file = dir.path().join("state/cluster.json");
     set_network(&file, None);
     let content = fs::read(&file).unwrap();
@@ -112,12 +113,13 @@ fn restore_removes_the_outdated_file_and_undo_brings_it_back() {
 #[test]
 fn restore_warns_about_an_outdated_file_that_must_stay() {
     let cases = [
-        (Some("mainnet"), false, ""),
-        (None, true, ""),
-        (None, false, "--node b --allow GUARD-005"),
+        (Some("mainnet"), false, "old", ""),
+        (None, true, "old", ""),
+        (None, false, "old", "--node b --allow GUARD-005"),
+        (None, false, "old/b", "--allow GUARD-005"),
     ];
-    for (network, is_link, flags) in cases {
-        let dir = backup_and_later_file(ABC);
+    for (network, is_link, source, flags) in cases {
+        let dir = backup_and_later_file(ABC, source);
         let file = dir.path().join("state/cluster.json");
         set_network(&file, network);
         if is_link {
@@ -138,7 +140,7 @@ fn restore_warns_about_an_outdated_file_that_must_stay() {
 
 #[test]
 fn restore_keeps_the_file_that_exposes_a_server_that_is_alone() {
-    let dir = backup_and_later_file(&["a"]);
+    let dir = backup_and_later_file(&["a"], "old");
     set_network(&dir.path().join("state/cluster.json"), None);
     run_line(dir.path(), "restore backups state --force").expect_exit(0);
     run_line(dir.path(), "verify state")
