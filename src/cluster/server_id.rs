@@ -3,11 +3,7 @@
 //! The rules depend on where an id comes from. An existing server can have almost any id, while a
 //! new server must have one that is safe to type and to use in a shell.
 
-use std::collections::HashMap;
-
-use super::address::canonical_address;
 use super::name_error::{NAME_MAX_LEN, NameError};
-use crate::raft::{Configuration, Server};
 use crate::text::{ascii_look_alike, find_placeholder, trim_pasted};
 
 /// Characters that have a special meaning in shells or lists, and are refused in a new id.
@@ -118,34 +114,6 @@ pub(crate) fn find_member_id<'a>(
         [id] => Some(id),
         _ => None,
     }
-}
-
-/// Returns whether two configurations have a member with the same id and address.
-///
-/// Raft changes one member at a time, so configurations without a common member belong to different
-/// clusters, or are many changes apart.
-pub(crate) fn have_common_member(a: &Configuration, b: &Configuration) -> bool {
-    // The first members usually match, which saves building the map.
-    if let (Some(first_of_a), Some(first_of_b)) = (a.servers.first(), b.servers.first())
-        && is_same_member(first_of_a, first_of_b)
-    {
-        return true;
-    }
-
-    let members_of_b: HashMap<&str, &Server> = b
-        .servers
-        .iter()
-        .map(|server| (server.id.as_str(), server.as_ref()))
-        .collect();
-    a.servers.iter().any(|server| {
-        members_of_b
-            .get(server.id.as_str())
-            .is_some_and(|other| is_same_member(server, other))
-    })
-}
-
-fn is_same_member(a: &Server, b: &Server) -> bool {
-    a.id == b.id && canonical_address(&a.address) == canonical_address(&b.address)
 }
 
 #[cfg(test)]

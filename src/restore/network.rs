@@ -6,6 +6,7 @@ use std::path::Path;
 use super::Error;
 use super::destination::Destinations;
 use crate::backup::Manifest;
+use crate::cluster::are_different_networks;
 use crate::durable::IoError;
 use crate::report::{Finding, FindingId};
 use crate::state::{CLUSTER_FILE, StoredClusterFile, read_cluster_file};
@@ -28,8 +29,9 @@ pub(super) fn read_destination_network(
 
 /// Refuses a backup of the network `restored` if any of the `current` names differs.
 pub(super) fn check_same_network(restored: Option<&str>, current: &[String]) -> Option<Finding> {
+    let mut names = current.iter();
+    let other = names.find(|name| are_different_networks(restored, Some(name)))?;
     let restored = restored?;
-    let other = current.iter().find(|name| *name != restored)?;
     let message = format!(
         "the backup belongs to the network {restored:?}, but the current state belongs to {other:?}"
     );

@@ -93,10 +93,3 @@ pub(crate) fn read_server_networks<'a>(
     }
     networks
 }
-
-/// Returns the name on which all of `networks` agree, unless there is none or they differ.
-pub(crate) fn common_network<'a>(networks: impl IntoIterator<Item = &'a String>) -> Option<String> {
-    let mut networks = networks.into_iter();
-    let first = networks.next()?;
-    networks.all(|other| other == first).then(|| first.clone())
-}

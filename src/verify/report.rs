@@ -16,11 +16,12 @@ use super::node_queries::{current_configuration, members_of, without_foreign};
 use super::preflight::{HostCheck, HostProblem};
 use super::term_history::TermHistory;
 use crate::clients::ObservedClient;
+use crate::cluster::common_network;
 use crate::payload::Release;
 use crate::raft::{Configuration, ConfigurationAt};
 use crate::report::{Finding, FindingId, Severity, sort_by_severity};
 use crate::state::origin::is_in_backup;
-use crate::state::{Node, StateDir, common_network, read_server_networks};
+use crate::state::{Node, StateDir, read_server_networks};
 
 /// The result of a verification: the checked servers and the findings.
 #[derive(Debug)]

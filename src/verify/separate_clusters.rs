@@ -14,11 +14,9 @@
 use std::collections::HashSet;
 use std::path::Path;
 
-use crate::cluster::have_common_member;
+use crate::cluster::{are_different_networks, common_network, have_common_member};
 use crate::raft::Configuration;
-use crate::state::{
-    CheckLevel, Node, ServerDirs, StateDir, common_network, member_ids, read_server_networks,
-};
+use crate::state::{CheckLevel, Node, ServerDirs, StateDir, member_ids, read_server_networks};
 
 /// The servers in one or more inputs.
 struct Group {
@@ -129,7 +127,7 @@ impl Group {
     }
 
     fn has_other_name_than(&self, other: &Group) -> bool {
-        matches!((&self.network, &other.network), (Some(own), Some(others)) if own != others)
+        are_different_networks(self.network.as_deref(), other.network.as_deref())
     }
 
     /// Returns whether the two groups may be one cluster with a mistake that the module's header lists.

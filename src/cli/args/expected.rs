@@ -7,7 +7,7 @@ use anyhow::anyhow;
 use super::input_file::read_text;
 use super::members_file;
 use crate::cli::failure::Failure;
-use crate::cluster::MembersFile;
+use crate::cluster::{MembersFile, are_different_networks};
 use crate::raft::Server;
 use crate::recover::{self, PlanFile};
 use crate::report::Finding;
@@ -39,7 +39,7 @@ impl ExpectedMembers {
             && let Some(recorded) = report
                 .server_networks
                 .iter()
-                .find(|name| *name != requested)
+                .find(|name| are_different_networks(Some(name), Some(requested)))
         {
             let error =
                 anyhow!("this state belongs to the network {recorded:?}, not to {requested:?}");

@@ -1,8 +1,8 @@
 //! Compares the names of the networks that the inputs and the destination of a recovery record.
-//! State without a name agrees with every name.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::cluster::are_different_networks;
 use crate::recover::inputs::input::Input;
 use crate::recover::plan_file::PlanFile;
 use crate::report::{Finding, FindingId};
@@ -27,7 +27,7 @@ pub(crate) fn check_same_network(inputs: &[Input], requested: Option<&str>) -> O
             groups.join(" and ")
         )
     } else {
-        let requested = requested.filter(|name| *name != first)?;
+        let requested = requested.filter(|name| are_different_networks(Some(name), Some(first)))?;
         format!("the inputs belong to the network {first:?}, not to {requested:?}")
     };
     Some(Finding::error(FindingId::RecoveryMixesNetworks, message))
@@ -38,7 +38,9 @@ pub(crate) fn check_same_network(inputs: &[Input], requested: Option<&str>) -> O
 pub(crate) fn check_destination_network(plan: &PlanFile, destination: &str) -> Option<Finding> {
     let planned = plan.network.as_deref()?;
     let mut inputs = plan.inputs.iter();
-    if planned == destination || inputs.any(|input| input.network.as_deref() == Some(destination)) {
+    if !are_different_networks(Some(planned), Some(destination))
+        || inputs.any(|input| input.network.as_deref() == Some(destination))
+    {
         return None;
     }
     let message = format!(

@@ -7,9 +7,10 @@ use super::InspectedServer;
 use super::server_text::{corruption_warning, findings_line, role_name, vote_text};
 use crate::cli::render::text::{head_or_none, index_range, narrow_table, or_unreadable, paragraph};
 use crate::cli::render::verbosity::Verbosity;
+use crate::cluster::common_network;
 use crate::generate::stored_role;
 use crate::raft::StableState;
-use crate::state::{Node, common_network};
+use crate::state::Node;
 
 const HEADER: [&str; 6] = ["SERVER", "ROLE", "TERM", "LOG", "LAST TERM", "UNSAFE HEAD"];
 /// The first column whose values are compared between servers.

@@ -9,11 +9,11 @@ use crate::cli::args::node_pairs::NodePairs;
 use crate::cli::args::{members_file, values};
 use crate::cli::failure::Failure;
 use crate::cluster::{
-    MemberList, MembersError, MembersFile, check_address, check_new_id, list_order_errors,
+    MemberList, MembersError, MembersFile, check_address, check_new_id, common_network,
+    list_order_errors,
 };
 use crate::raft::{Configuration, Server, Suffrage};
 use crate::recover::{Input, MemberChanges, Members};
-use crate::state::common_network;
 
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Members")]
