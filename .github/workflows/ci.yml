@@ -73,3 +73,6 @@ jobs:
     steps:
       - uses: actions/checkout@v6
       - uses: EmbarkStudios/cargo-deny-action@v2
+        with:
+          # By default, the action also checks the features that only the tests use, unlike `just deny`.
+          arguments: --features gate

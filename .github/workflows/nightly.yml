@@ -41,7 +41,7 @@ jobs:
         with:
           tool: just
       - if: matrix.recipe == 'pre-release kubernetes'
-        uses: mamba-org/setup-micromamba@v2
+        uses: mamba-org/setup-micromamba@v3
       - run: sudo apt-get update
       # The tests need root for namespaces and mounts.
       - run: sudo env "PATH=$PATH" "HOME=$HOME" just ${{ matrix.recipe }}
@@ -77,3 +77,5 @@ jobs:
       - uses: EmbarkStudios/cargo-deny-action@v2
         with:
           command: check advisories
+          # By default, the action also checks the features that only the tests use, unlike `just deny`.
+          arguments: --features gate
