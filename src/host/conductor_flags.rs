@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use crate::payload::Flag;
+
 /// The flags that are retained, each with op-conductor's default value. All other flags are
 /// discarded, because they may hold secrets. (op-conductor/flags/flags.go, op-service/rpc/cli.go)
 const RETAINED_FLAGS: [(&str, &str); 19] = [
@@ -27,23 +29,6 @@ const RETAINED_FLAGS: [(&str, &str); 19] = [
     ("healthcheck.min-peer-count", "0"),
     ("healthcheck.safe-enabled", "false"),
     ("healthcheck.safe-interval", "1200"),
-];
-
-/// The flags that take no separate value. (op-conductor/flags/flags.go, op-service/*/cli.go)
-pub(crate) const SWITCHES: [&str; 13] = [
-    "healthcheck.execution-p2p-enabled",
-    "healthcheck.safe-enabled",
-    "log.color",
-    "log.pid",
-    "metrics.enabled",
-    "paused",
-    "pprof.enabled",
-    "raft.bootstrap",
-    "raft.round-robin-leader-transfer",
-    "rollup-boost.enabled",
-    "rollup-boost.next-enabled",
-    "rpc.enable-admin",
-    "rpc.enable-proxy",
 ];
 
 /// Programs whose names start with `op-conductor`, but which are not op-conductor.
@@ -140,7 +125,7 @@ fn parse_args<'a>(args: impl IntoIterator<Item = &'a str>) -> BTreeMap<&'a str, 
         if flag.is_empty() {
             break;
         }
-        if SWITCHES.contains(&flag) {
+        if Flag::find(flag).is_some_and(Flag::is_switch) {
             values.insert(flag, "true");
             continue;
         }

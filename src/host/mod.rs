@@ -29,7 +29,7 @@ mod wildcard;
 pub(crate) use accounts::{UserAccount, find_group_id};
 pub(crate) use conductor_flags::ConductorFlags;
 #[cfg(feature = "gate")]
-pub(crate) use conductor_flags::{SIMILARLY_NAMED_PROGRAMS, SWITCHES};
+pub(crate) use conductor_flags::SIMILARLY_NAMED_PROGRAMS;
 pub(crate) use conductor_process::{ConductorProcess, StartupStage};
 pub(crate) use database_lock::DatabaseLock;
 pub(crate) use discovery::{Discovery, VisibilityGap};

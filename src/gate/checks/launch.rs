@@ -20,7 +20,7 @@ pub(in crate::gate) const SNAPSHOT_FLAGS: [&str; 3] = [
 ];
 
 /// The flag that keeps op-conductor from controlling its sequencer until it is resumed.
-pub(in crate::gate) const PAUSED_FLAG: &str = "--paused";
+pub(super) const PAUSED_FLAG: &str = "--paused";
 
 /// The flag that makes an unhealthy leader transfer leadership to the voter with the next id.
 const ROUND_ROBIN_FLAG: &str = "--raft.round-robin-leader-transfer=true";

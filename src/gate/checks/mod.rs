@@ -36,10 +36,10 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 pub(super) use large_state::has_large_state;
-pub(super) use launch::{PAUSED_FLAG, SNAPSHOT_FLAGS};
+use launch::PAUSED_FLAG;
+pub(super) use launch::SNAPSHOT_FLAGS;
 pub(crate) use plan::UntestedCheck;
 pub(super) use plan::{Plan, PlannedCheck, assign_to_clusters};
-pub(super) use proxy::PROXY_FLAG;
 use serde_json::{Value, json};
 pub(super) use state::check_state;
 pub(crate) use table::CheckKind;

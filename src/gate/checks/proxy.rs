@@ -11,7 +11,7 @@ use super::{CheckContext, CheckResult, SETTLE_TIME, Side, fail, skip};
 use crate::gate::cluster::stub_control::{CallFailure, FAILURE_CODE};
 use crate::report::with_sources;
 
-pub(in crate::gate) const PROXY_FLAG: &str = "rpc.enable-proxy";
+const PROXY_FLAG: &str = "rpc.enable-proxy";
 
 /// The description of a wrong response, if there was one. It may be the effect of an election.
 type ProxyFault = Option<String>;

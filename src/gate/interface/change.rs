@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use super::accepted::AcceptedNames;
 use super::name::{ChangeKind, ChangeName};
-use crate::payload::Removal;
+use crate::payload::{Flag, ReleaseRange, Removal};
 
 /// Whether a change fails the release or is a warning, or why it is only a note.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -77,7 +77,7 @@ impl Change {
             }
             ChangeStatus::Accepted => format!("{description} (accepted)"),
             ChangeStatus::Upstream => match find_upstream_removal(name) {
-                Some(Removal { releases, .. }) => {
+                Some(releases) => {
                     format!("{description} (upstream has it only in releases {releases})")
                 }
                 None => format!("{description} (a change of upstream)"),
@@ -88,21 +88,17 @@ impl Change {
     }
 }
 
-/// Returns whether upstream has removed `flag`, which is given without its dashes.
-pub(in crate::gate) fn is_removed_upstream(flag: &str) -> bool {
-    Removal::FLAGS.iter().any(|removal| removal.name == flag)
-}
-
-/// Returns upstream's removal of the flag or the metric `name`. It is matched by its name and not
-/// by the tested version, because a fork can report any version.
-fn find_upstream_removal(name: &ChangeName) -> Option<&'static Removal> {
-    let lists = [
-        (ChangeKind::Flag, Removal::FLAGS),
-        (ChangeKind::Metric, Removal::METRICS),
-    ];
-    lists
-        .into_iter()
-        .find_map(|(kind, removals)| removals.iter().find(|removal| name.is(kind, removal.name)))
+/// Returns the releases that have the flag or the metric `name`, if upstream has removed it. It is
+/// matched by its name and not by the tested version, because a fork can report any version.
+fn find_upstream_removal(name: &ChangeName) -> Option<ReleaseRange> {
+    for flag in Flag::all() {
+        if name.is(ChangeKind::Flag, flag.name) && flag.is_removed() {
+            return Some(flag.releases);
+        }
+    }
+    let mut metrics = Removal::METRICS.iter();
+    let metric = metrics.find(|metric| name.is(ChangeKind::Metric, metric.name))?;
+    Some(metric.releases)
 }
 
 /// Turns the changes that the user has `accepted`, and upstream's removals, into notes.

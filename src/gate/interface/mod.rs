@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 
 pub(crate) use self::accepted::AcceptedNames;
 pub(crate) use self::change::Change;
-pub(super) use self::change::{ChangeStatus, is_removed_upstream, review};
+pub(super) use self::change::{ChangeStatus, review};
 pub(super) use self::flags::compare_flags;
 pub(super) use self::metrics::MetricEvent;
 use self::metrics::Metrics;

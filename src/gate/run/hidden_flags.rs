@@ -7,8 +7,7 @@ use std::collections::BTreeSet;
 use futures_util::future::try_join_all;
 
 use crate::gate::Error;
-use crate::gate::checks::{PAUSED_FLAG, PROXY_FLAG, SNAPSHOT_FLAGS};
-use crate::gate::cluster::conductor_image::{ConductorImage, parse_flag_name, run_help};
+use crate::gate::cluster::conductor_image::{ConductorImage, run_help};
 use crate::gate::docker::network::Network;
 use crate::gate::image::Image;
 use crate::gate::settings::{Settings, variable_for_flag};
@@ -26,13 +25,7 @@ pub(super) async fn probe_unlisted_flags(
     settings: &Settings,
     network: &Network,
 ) -> Result<(), Error> {
-    let check_flags = SNAPSHOT_FLAGS
-        .into_iter()
-        .chain([PAUSED_FLAG])
-        .filter_map(parse_flag_name)
-        .chain([PROXY_FLAG]);
-    let mut candidates: BTreeSet<String> = check_flags.map(str::to_owned).collect();
-
+    let mut candidates = BTreeSet::new();
     for program in programs
         .iter_mut()
         .filter(|program| !program.is_raft_only())

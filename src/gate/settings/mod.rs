@@ -22,12 +22,11 @@ use std::collections::BTreeSet;
 
 pub(super) use self::names::variable_for_flag;
 use self::names::{
-    RESERVED_FLAGS, is_address, is_in_known_group, is_never_address, is_port, is_reserved,
-    is_switch, option_name, usual_flag,
+    find_flag, is_address, is_in_known_group, is_port, is_switch, option_name, usual_flag,
 };
 use self::parse::{FileError, Launch, Server, Setting, Value};
 use self::precedence::{OptionSettings, boolean, group_by_option};
-use self::release_settings::{DEFAULTS, PAUSED};
+use self::release_settings::PAUSED;
 pub(super) use self::release_settings::{Phase, ReleaseSettings};
 pub(crate) use self::selection::{IgnoreReason, IgnoredSetting};
 pub(super) use self::selection::{Interface, Selection};
@@ -39,14 +38,7 @@ use super::RPC_PORT;
 use super::image::{Deployment, User};
 use super::interface::conductor_help::FlagVariables;
 use super::interface::{AcceptedNames, Change, ChangeName};
-
-/// Numbers that another setting requires. If the user accepts that their value is untested, the gate
-/// uses 1.
-const REQUIRED_COUNTS: [&str; 3] = [
-    "HEALTHCHECK_EXECUTION_P2P_MIN_PEER_COUNT",
-    "HEALTHCHECK_ROLLUP_BOOST_PARTIAL_HEALTHINESS_TOLERANCE_INTERVAL_SECONDS",
-    "HEALTHCHECK_ROLLUP_BOOST_PARTIAL_HEALTHINESS_TOLERANCE_LIMIT",
-];
+use crate::payload::{Flag, Role};
 
 /// The reasons to refuse a settings file.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -231,8 +223,13 @@ impl Settings {
     /// Returns the flags, without dashes, that a release must have to get the user's settings and the
     /// gate's own. `variables` are those that the release is known to read.
     pub(super) fn flag_names(&self, variables: &FlagVariables) -> BTreeSet<String> {
-        let mut names = BTreeSet::from(RESERVED_FLAGS.map(str::to_owned));
-        names.extend(DEFAULTS.map(|(flag, _)| flag.to_owned()));
+        let mut names = BTreeSet::new();
+        for flag in Flag::all() {
+            let has_test_value = flag.test_values.if_unset.is_some();
+            if flag.is_set_by_gate() || flag.is_used_by_checks || has_test_value {
+                names.insert(flag.name.to_owned());
+            }
+        }
         names.extend(self.verbatim.iter().map(|flag| flag.name.clone()));
         for setting in self.all_settings() {
             if !variables.contains_key(&setting.name) {
@@ -262,15 +259,15 @@ impl Settings {
         if let Some(reason) = self.find_replacement(setting) {
             return Err(reason);
         }
+        let flag = find_flag(&setting.name);
         match &setting.value {
-            Value::Literal(value) if may_be_address(value) && !is_never_address(&setting.name) => {
+            Value::Literal(value) if flag.is_none() && may_be_address(value) => {
                 Err(IgnoreReason::PossibleAddress)
             }
             Value::Literal(value) => Ok(value),
-            Value::External if REQUIRED_COUNTS.contains(&option_name(&setting.name).as_str()) => {
-                Ok("1")
-            }
-            Value::External => Err(IgnoreReason::NoValue),
+            Value::External => flag
+                .and_then(|flag| flag.test_values.if_unknown)
+                .ok_or(IgnoreReason::NoValue),
         }
     }
 
@@ -278,10 +275,10 @@ impl Settings {
     fn find_replacement(&self, setting: &Setting) -> Option<IgnoreReason> {
         let name = &setting.name;
         let takes_rpc_port = is_port(name) && setting.value == Value::Literal(RPC_PORT.to_string());
-        // A fork's time is invalid without the earlier forks, which only the user's configuration has.
-        let needs_rollup_config =
-            option_name(name).starts_with("OVERRIDE_") && self.rollup.is_none();
-        if is_reserved(name) || takes_rpc_port || needs_rollup_config {
+        let is_replaced = find_flag(name).is_some_and(|flag| {
+            flag.is_set_by_gate() || (flag.role == Role::ForkOverride && self.rollup.is_none())
+        });
+        if is_replaced || takes_rpc_port {
             Some(IgnoreReason::SetByGate)
         } else if self.find_verbatim(name).is_some() {
             Some(IgnoreReason::Overridden)

@@ -4,7 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use super::values::parse_number;
+use super::values::{parse_go_boolean, parse_number};
+use crate::payload::Flag;
 
 pub(super) const BOOTSTRAP: &str = "raft.bootstrap";
 pub(super) const PAUSED: &str = "paused";
@@ -13,49 +14,6 @@ const METRICS_ADDRESS: &str = "metrics.addr";
 const ANY_ADDRESS: &str = "0.0.0.0";
 const METRICS_ENABLED: &str = "metrics.enabled";
 const METRICS_PORT: &str = "metrics.port";
-
-/// The port of the metrics. It differs from op-conductor's default, so that the flag is tested. A
-/// state whose Raft port is the same needs another port in the settings.
-const DEFAULT_METRICS_PORT: &str = "17311";
-
-/// A flag's name without dashes, and its value.
-type FlagValue = (&'static str, &'static str);
-
-/// The values of op-conductor's required flags and of its metrics, if the user sets none.
-pub(super) const DEFAULTS: [FlagValue; 7] = [
-    (BOOTSTRAP, "false"),
-    ("healthcheck.interval", "1"),
-    (UNSAFE_INTERVAL, "10"),
-    ("healthcheck.min-peer-count", "1"),
-    (METRICS_ADDRESS, ANY_ADDRESS),
-    (METRICS_ENABLED, "true"),
-    (METRICS_PORT, DEFAULT_METRICS_PORT),
-];
-
-/// The values without which a check would be too slow or impossible.
-const CHECK_OVERRIDES: [FlagValue; 4] = [
-    ("healthcheck.interval", "1"),
-    (
-        "healthcheck.rollup-boost-partial-healthiness-tolerance-interval-seconds",
-        "0",
-    ),
-    (
-        "healthcheck.rollup-boost-partial-healthiness-tolerance-limit",
-        "0",
-    ),
-    (PAUSED, "false"),
-];
-
-/// The values that the test chain requires. It has few peers, no batcher and no rollup-boost, and
-/// it starts before all programs are running.
-const REAL_STACK_OVERRIDES: [FlagValue; 6] = [
-    (UNSAFE_INTERVAL, "120"),
-    ("healthcheck.min-peer-count", "1"),
-    ("healthcheck.safe-enabled", "false"),
-    ("healthcheck.execution-p2p-enabled", "false"),
-    ("rollup-boost.enabled", "false"),
-    ("rollup-boost.next-enabled", "false"),
-];
 
 /// The purpose of a start of op-conductor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -69,14 +27,16 @@ pub(in crate::gate) enum Phase {
 }
 
 impl Phase {
-    /// Returns the values that replace the user's.
-    fn overrides(self) -> Vec<FlagValue> {
-        let no_bootstrap: &[FlagValue] = &[(BOOTSTRAP, "false")];
+    /// Returns the value that replaces the user's value of `flag`, if one does.
+    fn override_for(self, flag: &Flag) -> Option<&'static str> {
+        if flag.name == BOOTSTRAP && self != Phase::Bootstrap {
+            return Some("false");
+        }
+        let values = flag.test_values;
         match self {
-            Phase::Boot => no_bootstrap.to_vec(),
-            Phase::Checks => [no_bootstrap, &CHECK_OVERRIDES].concat(),
-            Phase::Bootstrap => CHECK_OVERRIDES.to_vec(),
-            Phase::RealStack => [no_bootstrap, &CHECK_OVERRIDES, &REAL_STACK_OVERRIDES].concat(),
+            Phase::Boot => None,
+            Phase::Checks | Phase::Bootstrap => values.in_checks,
+            Phase::RealStack => values.on_real_stack.or(values.in_checks),
         }
     }
 }
@@ -92,10 +52,9 @@ pub(in crate::gate) struct ReleaseSettings {
 }
 
 impl ReleaseSettings {
-    /// Returns the value of a boolean flag, if the user sets it. (Go strconv.ParseBool)
+    /// Returns the value of a boolean flag, if the user sets it.
     pub(in crate::gate) fn boolean(&self, flag: &str) -> Option<bool> {
-        let value = self.values.get(flag)?.to_lowercase();
-        Some(["1", "t", "true"].contains(&value.as_str()))
+        parse_go_boolean(self.values.get(flag)?)
     }
 
     pub(in crate::gate) fn is_enabled(&self, flag: &str) -> bool {
@@ -121,10 +80,10 @@ impl ReleaseSettings {
         {
             return None;
         }
-        let port = self
-            .values
-            .get(METRICS_PORT)
-            .map_or(DEFAULT_METRICS_PORT, String::as_str);
+        let port = match self.values.get(METRICS_PORT) {
+            Some(port) => port,
+            None => Flag::find(METRICS_PORT)?.test_values.if_unset?,
+        };
         u16::try_from(parse_number(port)?)
             .ok()
             .filter(|port| *port != 0)
@@ -144,29 +103,31 @@ impl ReleaseSettings {
 
     /// Returns the gate's arguments that must follow the user's in `phase`.
     pub(in crate::gate) fn gate_arguments(&self, phase: Phase) -> Vec<String> {
-        let mut values: BTreeMap<&str, &str> = DEFAULTS.into();
-        values.retain(|flag, _| !self.values.contains_key(*flag));
-        for (flag, value) in phase.overrides() {
-            if values.contains_key(flag) || self.values.contains_key(flag) {
-                values.insert(flag, value);
-            }
+        let mut arguments = Vec::new();
+        for flag in Flag::all() {
+            let value = if self.values.contains_key(flag.name) {
+                phase.override_for(flag)
+            } else {
+                let own_value = flag.test_values.if_unset;
+                own_value.map(|value| phase.override_for(flag).unwrap_or(value))
+            };
+            arguments.extend(value.map(|value| format!("--{}={value}", flag.name)));
         }
-        values
-            .into_iter()
-            .map(|(flag, value)| format!("--{flag}={value}"))
-            .collect()
+        arguments
     }
 
     /// Returns the arguments that change one of the user's settings in `phase`. The bootstrap flag
     /// is left out, because `restart` tests it.
     pub(in crate::gate) fn overridden(&self, phase: Phase) -> Vec<String> {
-        let is_changed = |(flag, value): &FlagValue| {
-            *flag != BOOTSTRAP && self.values.get(*flag).is_some_and(|own| own != value)
-        };
-        let changed = phase.overrides().into_iter().filter(is_changed);
-        changed
-            .map(|(flag, value)| format!("--{flag}={value}"))
-            .collect()
+        let mut arguments = Vec::new();
+        for flag in Flag::all().iter().filter(|flag| flag.name != BOOTSTRAP) {
+            if let Some(value) = phase.override_for(flag)
+                && self.values.get(flag.name).is_some_and(|own| own != value)
+            {
+                arguments.push(format!("--{}={value}", flag.name));
+            }
+        }
+        arguments
     }
 }
 

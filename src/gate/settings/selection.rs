@@ -13,16 +13,14 @@ use std::fmt;
 
 use serde::Serialize;
 
-use super::names::{CHECK_API_FLAG, NETWORK_FLAG, ROLLUP_CONFIG_FLAG, option_name, usual_flag};
+use super::names::{NETWORK_FLAG, ROLLUP_CONFIG_FLAG, option_name, usual_flag};
 use super::parse::Setting;
 use super::precedence::have_same_value;
 use super::values::{is_plain_value, may_be_address};
 use super::{ReleaseSettings, Settings, is_empty_variable, is_unset};
 use crate::gate::interface::conductor_help::FlagVariables;
-use crate::gate::interface::{Change, ChangeKind, ChangeStatus, is_removed_upstream};
-
-/// The flags that the gate overrides, and whose valid values differ between releases.
-const LOG_FLAGS: [&str; 2] = ["log.format", "log.level"];
+use crate::gate::interface::{Change, ChangeKind, ChangeStatus};
+use crate::payload::{Flag, Role, ValueType};
 
 /// The reason why a setting is not passed to a release.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -204,14 +202,14 @@ impl Settings {
         }
     }
 
-    /// Lets each release parse the file's values of the [`LOG_FLAGS`], and exit on an invalid one. The
-    /// gate's own values follow, and take effect.
+    /// Lets each release parse the file's values of the flags of the log, and exit on an invalid one.
+    /// The gate's own values follow, and take effect.
     fn select_log_values(&self, selection: &mut Selection, releases: &[Interface<'_>]) {
         for (settings, release) in selection.releases.iter_mut().zip(releases) {
             let mut arguments = BTreeSet::new();
             for setting in self.all_settings() {
                 if let Some(flag) = release.flag_of(setting)
-                    && LOG_FLAGS.contains(&flag.as_str())
+                    && Flag::find(flag).is_some_and(|flag| flag.role == Role::Overridden)
                     && let Some(value) = setting.value.literal()
                     && !is_empty_variable(setting)
                 {
@@ -240,8 +238,8 @@ impl Settings {
                 None => selection
                     .unread
                     .push(describe_unread(setting, newest, releases)),
-                // The chain's flags are hidden because op-conductor no longer needs their values.
-                Some(flag) if newest.hidden_flags.contains(flag) && !is_chain_flag(flag) => {
+                // Upstream hides a deprecated flag because op-conductor no longer needs its value.
+                Some(flag) if newest.hidden_flags.contains(flag) && !is_deprecated(flag) => {
                     selection.warnings.push(format!(
                         "line {line} of the settings: the release hides --{flag}, and may no \
                          longer read {name}"
@@ -271,17 +269,15 @@ fn describe_unread(setting: &Setting, newest: Interface<'_>, releases: &[Interfa
         description += &format!(". The variable of --{flag} is {variable}");
     }
     let change = Change::new(ChangeKind::Unread, name, description);
-    if replacement.is_none() && is_removed_upstream(&flag) {
+    if replacement.is_none() && Flag::find(&flag).is_some_and(Flag::is_removed) {
         change.with_status(ChangeStatus::Upstream)
     } else {
         change
     }
 }
 
-/// Returns whether a flag selects the chain, or overrides the time of one of its forks.
-/// (op-conductor/flags/deprecated.go)
-fn is_chain_flag(flag: &str) -> bool {
-    [NETWORK_FLAG, ROLLUP_CONFIG_FLAG].contains(&flag) || flag.starts_with("override.")
+fn is_deprecated(flag: &str) -> bool {
+    Flag::find(flag).is_some_and(|flag| flag.deprecated_in.is_some())
 }
 
 impl ReleaseSettings {
@@ -317,8 +313,9 @@ impl Selection {
                 continue;
             };
             settings.pass(setting, value);
-            // The gate must not supply a required flag of the health check that the user has emptied.
-            if is_unset(setting) && !flag.starts_with("healthcheck.") {
+            let known_flag = Flag::find(flag);
+            // The gate must not supply a required flag that the user has emptied.
+            if is_unset(setting) && !known_flag.is_some_and(Flag::is_always_required) {
                 self.list_as_applied(format!("--{flag}="));
                 continue;
             }
@@ -328,8 +325,10 @@ impl Selection {
                 value
             };
             settings.values.insert(flag.clone(), value.to_owned());
-            let is_api_name = flag == CHECK_API_FLAG && !may_be_address(value);
-            if value.is_empty() || is_plain_value(value) || is_api_name {
+            // A word for one of upstream's own flags, such as the name of an API, is no secret.
+            let is_known_word = known_flag.is_some_and(|flag| flag.value_type == ValueType::Text)
+                && !may_be_address(value);
+            if value.is_empty() || is_plain_value(value) || is_known_word {
                 self.list_as_applied(format!("--{flag}={value}"));
             } else {
                 self.list_as_applied(format!("--{flag}"));

@@ -1,6 +1,5 @@
 use super::verbatim::ParseFlagError;
 use super::*;
-use crate::host::SWITCHES;
 
 /// The `--help` of a release.
 struct Help {
@@ -187,9 +186,9 @@ fn every_flag_that_a_release_lacks_is_rejected() {
 fn flag_of_each_unlisted_variable_is_tried() {
     let settings = parse_settings(
         "OP_CONDUCTOR_NETWORK=a\nOP_CONDUCTOR_OVERRIDE_KEEP_KARST_UPGRADE_GAS=true\n\
-         OP_CONDUCTOR_ROLLUP_BOOST_NEXT_ENABLED=false\nOP_CONDUCTOR_PAUSED=true",
+         OP_CONDUCTOR_ROLLUP_BOOST_NEXT_ENABLED=false\nOP_CONDUCTOR_LOG_PID=true",
     );
-    let names = settings.flag_names(&Help::new(&["paused"]).variables);
+    let names = settings.flag_names(&Help::new(&["log.pid"]).variables);
     for flag in [
         "network",
         "override.keep-karst-upgrade-gas",
@@ -197,7 +196,7 @@ fn flag_of_each_unlisted_variable_is_tried() {
     ] {
         assert!(names.contains(flag), "{flag}");
     }
-    assert!(!names.contains("paused"));
+    assert!(!names.contains("log.pid"));
 }
 
 #[test]
@@ -434,7 +433,7 @@ fn deployment_starts_unpaused_unless_every_server_is_paused() {
 }
 
 #[test]
-fn every_go_duration_is_applied_and_an_invalid_one_is_an_error() {
+fn every_go_duration_is_applied_and_an_invalid_one_that_is_overridden_is_an_error() {
     let release = Help::new(&["raft.lease-timeout"]);
     for value in [
         "1.5s",
@@ -453,7 +452,9 @@ fn every_go_duration_is_applied_and_an_invalid_one_is_an_error() {
         );
     }
     for value in ["host", "5", "1e9", "5sec", "1..5s", "s", "10,240", ""] {
-        let result = read(&format!("--raft.lease-timeout={value}"));
+        let result = read(&format!(
+            "--raft.lease-timeout={value} --raft.lease-timeout=1s"
+        ));
         assert!(
             matches!(
                 result,
@@ -518,10 +519,10 @@ fn a_verbatim_flag_cannot_replace_one_of_the_gate() {
 }
 
 #[test]
-fn value_on_which_every_release_exits_is_an_error() {
+fn invalid_value_is_an_error_only_if_no_release_would_see_it() {
     for setting in [
-        "HEALTHCHECK_SAFE_ENABLED=yes",
-        "HEALTHCHECK_INTERVAL=5s",
+        "LOG_COLOR=yes",
+        "OVERRIDE_HOLOCENE=soon",
         "RAFT_LEASE_TIMEOUT=5\n--raft.lease-timeout=5s",
     ] {
         let result = read(&format!("OP_CONDUCTOR_{setting}"));
@@ -532,6 +533,16 @@ fn value_on_which_every_release_exits_is_an_error() {
             ),
             "{setting}"
         );
+    }
+    for (flag, value) in [
+        ("healthcheck.safe-enabled", "yes"),
+        ("healthcheck.interval", "5s"),
+        ("raft.lease-timeout", "1..5s"),
+        ("healthcheck.grace-interval", "5s"),
+    ] {
+        let variable = format!("{}={value}", variable_for_flag(flag));
+        let selection = parse_settings(&variable).select(&[Help::new(&[flag]).interface()]);
+        assert_eq!(selection.releases[0].variables, [variable]);
     }
 }
 
@@ -560,6 +571,7 @@ fn replaced_value_on_which_op_conductor_exits_is_an_error() {
         "OP_CONDUCTOR_RAFT_SERVER_ID=\n--raft.server.id=a",
         "--rpc.port=7300 --metrics.enabled=false",
         "--rpc.port=0 --consensus.port=0",
+        "--metrics.enabled --pprof.enabled --pprof.port=7300",
         "--rpc.port=1 --rpc.addr=a --consensus.port=1 --consensus.addr=b",
         "--metrics.port=8545 --metrics.enabled $MORE",
     ] {
@@ -639,12 +651,13 @@ fn setting_that_another_requires_is_supplied_only_if_it_is_accepted() {
 
 #[test]
 fn every_switch_is_read_as_op_conductor_reads_it() {
-    for switch in SWITCHES {
+    let switches = Flag::all().iter().filter(|flag| flag.is_switch());
+    for switch in switches.map(|flag| flag.name) {
         for text in [
-            format!("{}=yes", variable_for_flag(switch)),
+            format!("{}=yes\n--{switch}", variable_for_flag(switch)),
             format!("--{switch} true --raft.trailing-logs=1"),
             format!("--{switch} false"),
-            format!("--{switch}="),
+            format!("--{switch}= --{switch}"),
         ] {
             assert!(read(&text).is_err(), "{text}");
         }

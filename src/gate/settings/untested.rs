@@ -22,12 +22,13 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use super::names::{REQUIRED_FLAGS, is_port, usual_flag};
+use super::names::{is_port, usual_flag};
 use super::parse::{Launch, Omission, OmissionKind, Server, Value};
 use super::precedence::{OptionSettings, boolean, have_same_value};
 use super::release_settings::BOOTSTRAP;
 use super::{ContainerFlags, Settings};
 use crate::gate::interface::{Change, ChangeKind, ChangeName, ChangeStatus};
+use crate::payload::Flag;
 
 /// A part of a deployment that the gate cannot test.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -208,7 +209,8 @@ fn find_missing_flags(settings: &Settings, server: &Server) -> Option<Untested> 
     if server.launch == Launch::List || server.has_omissions {
         return None;
     }
-    let mut missing = REQUIRED_FLAGS.to_vec();
+    let required = Flag::all().iter().filter(|flag| flag.is_always_required());
+    let mut missing = Vec::from_iter(required.map(|flag| flag.name));
     missing.retain(|flag| server.find(flag).is_none() && settings.find_verbatim(flag).is_none());
     if missing.is_empty() {
         return None;

@@ -1,61 +1,21 @@
-//! Finds the values on which op-conductor would exit. A test server does not show all of them, because
-//! it gets the gate's own ids, addresses and ports. (op-conductor/conductor/config.go `Config.Check`)
+//! Finds the values on which op-conductor would exit, among those that it never sees because the gate
+//! replaces or overrides them. The release itself judges all others.
+//! (op-conductor/conductor/config.go `Config.Check`)
 
 use std::collections::BTreeSet;
 
-use super::names::{REQUIRED_FLAGS, is_port, is_reserved, value_type};
+use super::names::{find_flag, is_port};
 use super::parse::{FileError, Server, Setting};
 use super::precedence::boolean;
 use super::values::{has_type, parse_number};
 use super::{Settings, is_empty_variable};
+use crate::payload::Flag;
 
 /// The maximum number of different names of settings. Each can cost the start of a container.
 const MAX_NAME_COUNT: usize = 1000;
 
 /// The addresses with which a listener takes its port on all interfaces.
 const WILDCARD_ADDRESSES: [&str; 3] = ["", "0.0.0.0", "::"];
-
-/// The flags of a port on which op-conductor can listen.
-struct Listener {
-    port_flag: &'static str,
-    default_port: u64,
-    address_flag: Option<&'static str>,
-    /// The switch or the URL without which the port is not opened.
-    enabling_flag: Option<&'static str>,
-}
-
-const LISTENERS: [Listener; 5] = [
-    Listener {
-        port_flag: "consensus.port",
-        default_port: 50050,
-        address_flag: Some("consensus.addr"),
-        enabling_flag: None,
-    },
-    Listener {
-        port_flag: "rpc.port",
-        default_port: 8545,
-        address_flag: Some("rpc.addr"),
-        enabling_flag: None,
-    },
-    Listener {
-        port_flag: "metrics.port",
-        default_port: 7300,
-        address_flag: Some("metrics.addr"),
-        enabling_flag: Some("metrics.enabled"),
-    },
-    Listener {
-        port_flag: "pprof.port",
-        default_port: 6060,
-        address_flag: Some("pprof.addr"),
-        enabling_flag: Some("pprof.enabled"),
-    },
-    Listener {
-        port_flag: "websocket.server-port",
-        default_port: 8546,
-        address_flag: None,
-        enabling_flag: Some("rollupboost.ws-url"),
-    },
-];
 
 /// A port that a server is known to open.
 struct Socket<'a> {
@@ -87,7 +47,8 @@ impl Settings {
         Ok(())
     }
 
-    /// Fails if op-conductor cannot parse a value. It also parses the values that others override.
+    /// Fails if op-conductor cannot parse a value that the test servers do not get. In the deployment,
+    /// it also parses the values that others override.
     fn check_types(&self) -> Result<(), FileError> {
         let mut names = BTreeSet::new();
         for setting in self.all_settings() {
@@ -97,9 +58,10 @@ impl Settings {
             if names.len() > MAX_NAME_COUNT {
                 return Err(FileError::TooLong { line });
             }
-            if let (Some(value), Some(value_type)) = (value.literal(), value_type(name))
+            if let (Some(value), Some(flag)) = (value.literal(), find_flag(name))
                 && !is_empty_variable(setting)
-                && !has_type(value, value_type)
+                && !has_type(value, flag.value_type)
+                && !self.is_judged_by_release(setting)
             {
                 let name = name.clone();
                 if is_port(&name) && value.starts_with("tcp://") {
@@ -111,11 +73,20 @@ impl Settings {
         Ok(())
     }
 
+    /// Returns whether the test servers get `setting` as it is. Each server may have its own ports, so
+    /// those are always checked here.
+    fn is_judged_by_release(&self, setting: &Setting) -> bool {
+        let is_chosen = self.find_option(&setting.name).is_some_and(|option| {
+            option.chosen.name == setting.name && option.chosen.value == setting.value
+        });
+        is_chosen && !is_port(&setting.name) && self.value_to_apply(setting).is_ok()
+    }
+
     /// Fails if `server` cannot open one of its ports.
     fn check_ports(&self, server: &Server) -> Result<(), FileError> {
         let mut sockets: Vec<Socket<'_>> = Vec::new();
-        for listener in &LISTENERS {
-            let Some(socket) = self.find_socket(server, listener) else {
+        for flag in Flag::all() {
+            let Some(socket) = self.find_socket(server, flag) else {
                 continue;
             };
             if let Some(Setting { name, line, .. }) = socket.setting
@@ -138,10 +109,11 @@ impl Settings {
         Ok(())
     }
 
-    /// Returns the port of `listener`, if the file shows that `server` opens it.
-    fn find_socket<'a>(&self, server: &'a Server, listener: &Listener) -> Option<Socket<'a>> {
+    /// Returns the port that `port_flag` sets, if the file shows that `server` opens it.
+    fn find_socket<'a>(&self, server: &'a Server, port_flag: &Flag) -> Option<Socket<'a>> {
+        let listener = port_flag.listener?;
         let flags = [
-            Some(listener.port_flag),
+            Some(port_flag.name),
             listener.address_flag,
             listener.enabling_flag,
         ];
@@ -158,7 +130,7 @@ impl Settings {
                 return None;
             }
         }
-        let setting = server.find(listener.port_flag);
+        let setting = server.find(port_flag.name);
         let setting = setting.filter(|setting| !is_empty_variable(setting));
         let port = match setting {
             Some(setting) => parse_number(setting.value.literal()?)?,
@@ -171,7 +143,7 @@ impl Settings {
             None => Some(""),
         };
         Some(Socket {
-            flag: listener.port_flag,
+            flag: port_flag.name,
             port,
             address,
             setting,
@@ -181,9 +153,10 @@ impl Settings {
 
 /// Fails if `server` has an empty value for a required flag that the gate replaces.
 fn check_required_values(server: &Server) -> Result<(), FileError> {
-    for flag in REQUIRED_FLAGS {
-        if let Some(Setting { name, value, line }) = server.find(flag)
-            && is_reserved(flag)
+    for flag in Flag::all() {
+        if flag.is_always_required()
+            && flag.is_set_by_gate()
+            && let Some(Setting { name, value, line }) = server.find(flag.name)
             && value.literal() == Some("")
         {
             let name = name.clone();

@@ -1,13 +1,14 @@
 //! The syntax of the values that op-conductor parses.
 
-use super::names::ValueType;
+use crate::payload::ValueType;
 
 /// Returns whether op-conductor can parse `value` as this type.
 pub(super) fn has_type(value: &str, value_type: ValueType) -> bool {
     match value_type {
-        ValueType::Boolean => is_go_boolean(value),
-        ValueType::Number => parse_number(value).is_some(),
+        ValueType::Switch => is_go_boolean(value),
+        ValueType::Number | ValueType::Port => parse_number(value).is_some(),
         ValueType::Duration => value == "0" || is_go_duration(value),
+        ValueType::Text => true,
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use super::names::RESERVED_FLAGS;
+use crate::payload::Flag;
 
 /// A flag that is passed to op-conductor unchanged.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,7 +42,7 @@ impl FromStr for VerbatimFlag {
         if name.is_empty() || name.contains(char::is_whitespace) {
             return Err(ParseFlagError::Syntax);
         }
-        if RESERVED_FLAGS.contains(&name) {
+        if Flag::find(name).is_some_and(Flag::is_set_by_gate) {
             return Err(ParseFlagError::Reserved(name.to_owned()));
         }
         Ok(VerbatimFlag {

@@ -1,5 +1,5 @@
-//! What differs between the releases of op-conductor: features, faults, flags and metrics, each with
-//! the first and the last release that has it.
+//! What differs between the releases of op-conductor: features, faults and metrics, each with the
+//! first and the last release that has it. flags.rs has the flags.
 //!
 //! Messages take their version numbers from here, so that a fixed fault disappears from the advice.
 
@@ -17,23 +17,23 @@ pub(crate) struct ReleaseRange {
 }
 
 impl ReleaseRange {
-    const ALL: ReleaseRange = ReleaseRange {
+    pub(super) const ALL: ReleaseRange = ReleaseRange {
         first: 0,
         last: None,
     };
 
-    const fn since(first: &str) -> ReleaseRange {
+    pub(super) const fn since(first: &str) -> ReleaseRange {
         ReleaseRange {
             first: position(first),
             last: None,
         }
     }
 
-    const fn up_to(last: &str) -> ReleaseRange {
+    pub(super) const fn up_to(last: &str) -> ReleaseRange {
         ReleaseRange::ALL.until(last)
     }
 
-    const fn until(self, last: &str) -> ReleaseRange {
+    pub(super) const fn until(self, last: &str) -> ReleaseRange {
         ReleaseRange {
             last: Some(position(last)),
             ..self
@@ -163,11 +163,10 @@ impl Fault {
     }
 }
 
-/// A flag or a metric that upstream has removed.
+/// A metric that upstream has removed.
 #[cfg(feature = "gate")]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Removal {
-    /// The name. That of a flag has no dashes.
     pub(crate) name: &'static str,
     /// The releases up to the last one that has it.
     pub(crate) releases: ReleaseRange,
@@ -175,11 +174,6 @@ pub(crate) struct Removal {
 
 #[cfg(feature = "gate")]
 impl Removal {
-    pub(crate) const FLAGS: &[Removal] = &[
-        Removal::after("v0.9.3", "supervisor.rpc"),
-        Removal::after("v0.9.4", "override.interop"),
-    ];
-
     /// (optimism #23114)
     pub(crate) const METRICS: &[Removal] = &[
         Removal::after("v1.19.6", "op_conductor_rpc_server_params_size_total"),

@@ -159,7 +159,7 @@ fn file_that_does_not_parse_is_refused_without_its_text() {
         "services:\n  a: {command: op-conductor --token 'hunter2}",
         "A=1\nTOKEN=\"hunter2",
         "A=1\nOP_CONDUCTOR_TOKEN:hunter2",
-        "A=1\nOP_CONDUCTOR_PAUSED=hunter2",
+        "A=1\nOP_CONDUCTOR_LOG_COLOR=hunter2",
         "A=1\nop-conductor hunter2",
         "A=1\nOP_CONDUCTOR_PAUSED=true # hunter2",
         "--paused\nhunter2",
