@@ -150,8 +150,8 @@ impl<'a> Concern<'a> {
                 );
             }
             ConcernKind::Behind { .. } => {
-                "let the client sync, or send it the missing blocks with `replay`, which also \
-                 reads the old Raft log in .replaced-<time>"
+                "let the client sync, or send it the missing blocks with `replay`, to which you \
+                 can also pass the old state in .replaced-<time>"
             }
         };
         hint.to_owned()

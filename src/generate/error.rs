@@ -54,10 +54,10 @@ pub enum Error {
         directories: Vec<PathBuf>,
         used: Vec<UsedState>,
     },
-    /// The unsafe head would discard blocks of the replaced state. There is one of `findings` for
-    /// each branch.
+    /// The new state would discard blocks of the replaced state. There is one of `findings` for each
+    /// branch.
     #[error(
-        "refused by GUARD-004, because the new unsafe head discards stored blocks:{}",
+        "refused by GUARD-004, because the new state discards stored blocks:{}",
         list_messages(findings)
     )]
     DiscardsBlocks { findings: Vec<Finding> },
@@ -138,9 +138,9 @@ impl Error {
                  and those of the cluster's other servers out of the output directory, and run this command again"
             }
             Error::DiscardsBlocks { .. } => {
-                "to keep these blocks, start the servers on the current state, and send the blocks \
-                 to the execution clients with `replay`. If that state cannot start, use `recover \
-                 plan`. To discard them on purpose, add --allow GUARD-004"
+                "to keep these blocks, use `recover plan`, or start the servers on the current \
+                 state and send the blocks to the execution clients with `replay`. If the chain was \
+                 reset, as on a devnet, or to discard the blocks on purpose, add --allow GUARD-004"
             }
             Error::PartOfCluster { .. } => {
                 "to repair one server, replace it as `explain runbooks/replace-server` shows. To \

@@ -6,11 +6,11 @@
 use std::path::Path;
 
 use super::error::Error;
+use super::used_state::is_from_generate;
 use crate::cluster::{CLUSTER_FILE, ClusterSpec, canonical_address, have_common_member};
 use crate::durable::{self, JournalState, Presence, presence};
 use crate::raft::{Configuration, Suffrage};
 use crate::report::{Finding, Severity};
-use crate::state::StateOrigin;
 use crate::state::{
     self, CheckLevel, Node, PathKind, ServerDirs, StateDir, has_state, is_server, read_network,
 };
@@ -322,9 +322,7 @@ impl Configurations<'_> {
             || have_common_member(self.first_stored, self.from_flags);
         // Nothing has changed the addresses in state that comes straight from `generate`, so that
         // state was generated from other flags.
-        let is_from_generate =
-            node.is_freshly_generated() && StateOrigin::of(node) != StateOrigin::Restored;
-        if is_same_cluster && !is_from_generate {
+        if is_same_cluster && !is_from_generate(node) {
             return Ok(());
         }
 

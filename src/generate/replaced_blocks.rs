@@ -1,11 +1,12 @@
-//! The final safety check of `generate --force`: the new unsafe head must keep every block of the
-//! replaced servers (GUARD-004). It is the check of `restore`, with two exceptions.
+//! The final safety check of `generate --force`: the new state must keep every block of the replaced
+//! servers (GUARD-004). It is the check of `restore`, with two exceptions.
 //!
 //! - Blocks that provably belong to an earlier chain are not counted, because resetting a devnet is
 //!   what `--force` is for. A head from before the reset is of another chain too, but is refused.
-//! - State without an unsafe head starts no sequencer, and so replaces no block by itself. A warning
-//!   names the stored block, from which the operator must continue.
+//! - Freshly generated state can be replaced by state without a head, because its block is only a
+//!   copy of an input.
 
+use super::used_state::is_from_generate;
 use super::{Error, WriteOptions};
 use crate::clients::{KnownBlocks, ObservedClient, observe, observe_branches};
 use crate::durable::Root;
@@ -18,7 +19,7 @@ use crate::report::{Finding, FindingId, Severity, apply_allow_list};
 /// the warnings and notes.
 ///
 /// # Errors
-/// Refuses a head that discards a block, unless `options` allow that.
+/// Refuses state that discards a block, unless `options` allow that.
 pub(super) fn check_replaced_blocks(
     plan: &Plan<'_>,
     root: &Root,
@@ -32,25 +33,11 @@ pub(super) fn check_replaced_blocks(
         servers.push(CurrentServer::read(&directory, id, &mut ancestry)?);
     }
     let mut findings = Vec::from_iter(unknown_head_warning(&servers));
-    let Some(head) = plan.payload().and_then(|payload| Head::peek(payload).ok()) else {
-        findings.extend(stored_head_warning(&servers));
-        return Ok(findings);
-    };
-
     findings.extend(unknown_blocks_error(&servers));
-    let new_branch = query_branch(&servers, &head, &ancestry, options);
-    ancestry.insert_branch(new_branch.iter().copied());
-    for server in &mut servers {
-        server.tips.retain(|tip| {
-            let block = BlockRef::from(&tip.block);
-            let is_of_other_chain = ancestry.fate(block, &head) == Fate::OtherChain
-                || new_branch.iter().any(|new| new.is_of_other_chain(block));
-            !is_of_other_chain || head.timestamp < tip.block.timestamp
-        });
+    match plan.payload().and_then(|payload| Head::peek(payload).ok()) {
+        Some(head) => findings.extend(compare_head(servers, &head, ancestry, options)),
+        None => findings.extend(check_missing_head(&servers)),
     }
-    let servers = Vec::from_iter(&servers);
-    let blocks = check_blocks_kept(&servers, &ancestry, NewState::Generated(&head), |_| false);
-    findings.extend(blocks.findings);
 
     let refused_by = apply_allow_list(&mut findings, options.allow, |finding| {
         finding.severity == Severity::Error
@@ -60,6 +47,27 @@ pub(super) fn check_replaced_blocks(
     }
     findings.retain(|finding| finding.severity == Severity::Error);
     Err(Error::DiscardsBlocks { findings })
+}
+
+/// Returns the findings about the blocks of `servers` that `head` does not provably keep.
+fn compare_head(
+    mut servers: Vec<CurrentServer>,
+    head: &Head,
+    mut ancestry: Ancestry,
+    options: &WriteOptions<'_>,
+) -> Vec<Finding> {
+    let new_branch = query_branch(&servers, head, &ancestry, options);
+    ancestry.insert_branch(new_branch.iter().copied());
+    for server in &mut servers {
+        server.tips.retain(|tip| {
+            let block = BlockRef::from(&tip.block);
+            let is_of_other_chain = ancestry.fate(block, head) == Fate::OtherChain
+                || new_branch.iter().any(|new| new.is_of_other_chain(block));
+            !is_of_other_chain || head.timestamp < tip.block.timestamp
+        });
+    }
+    let servers = Vec::from_iter(&servers);
+    check_blocks_kept(&servers, &ancestry, NewState::Generated(head), |_| false).findings
 }
 
 /// Asks the clients for the ancestors of `head` at the heights of the stored blocks that no log links
@@ -92,8 +100,9 @@ fn query_branch(
         .collect()
 }
 
-/// Names the highest block of `servers`, if they have one.
-fn stored_head_warning(servers: &[CurrentServer]) -> Option<Finding> {
+/// Names the highest block of `servers`, all of which state without a head discards. The finding is
+/// only a warning if all blocks are in freshly generated state.
+fn check_missing_head(servers: &[CurrentServer]) -> Option<Finding> {
     let tips = servers.iter().flat_map(|server| &server.tips);
     let Head { number, hash, .. } = tips.map(|tip| tip.block).max_by_key(|block| block.number)?;
     let message = format!(
@@ -101,14 +110,21 @@ fn stored_head_warning(servers: &[CurrentServer]) -> Option<Finding> {
     );
     let hint = format!(
         "unless the chain was reset, start sequencing only on an execution client that has block \
-         {number}. If no client has it, send it with `replay`, which also reads the old Raft log in \
-         .replaced-<time>"
+         {number}. If no client has it, pass the old state in .replaced-<time> to `replay`"
     );
-    Some(Finding::warning(FindingId::RestoreLosesEntries, message).hint(hint))
+    let is_only_generated = servers
+        .iter()
+        .all(|server| server.tips.is_empty() || server.readable().is_some_and(is_from_generate));
+    let severity = if is_only_generated {
+        Severity::Warning
+    } else {
+        Severity::Error
+    };
+    Some(Finding::with_severity(FindingId::RestoreLosesEntries, severity, message).hint(hint))
 }
 
 /// Refuses to replace a server whose blocks are all in an unknown format, because nothing shows that
-/// the new head keeps them.
+/// the new state keeps them.
 fn unknown_blocks_error(servers: &[CurrentServer]) -> Option<Finding> {
     let mut servers = servers.iter();
     let server = servers.find(|server| server.has_unknown_head() && server.tips.is_empty())?;

@@ -3,7 +3,13 @@
 use std::fmt;
 use std::path::Path;
 
-use crate::state::{CheckLevel, Node, StateDir, has_state};
+use crate::state::{CheckLevel, Node, StateDir, StateOrigin, has_state};
+
+/// Returns whether `node` comes straight from `generate`. A restored copy of such state does not,
+/// because it stands in for a server that may have run since.
+pub(super) fn is_from_generate(node: &Node) -> bool {
+    node.is_freshly_generated() && StateOrigin::of(node) != StateOrigin::Restored
+}
 
 /// A summary of a server's state that has been used, or that is unreadable and may have been used.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]

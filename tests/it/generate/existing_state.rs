@@ -217,6 +217,7 @@ fn force_does_not_replace_a_corrupt_server_that_has_run_beside_unused_copies() {
 fn force_replaces_a_whole_cluster_also_by_more_members() {
     for nodes in ["a=a:1,b=b:1,c=c:1", "a=a:1,b=b:1,c=c:1,y=y:1,z=z:1"] {
         let line = format!("generate --force --initial-leader a --output-dir . --nodes {nodes}");
+        let line = format!("{line} --allow GUARD-004");
         run_line(cluster_with_blocks().path(), &line).expect_exit(0);
     }
 }
@@ -224,12 +225,8 @@ fn force_replaces_a_whole_cluster_also_by_more_members() {
 #[test]
 fn force_replaces_one_server_that_has_only_held_elections() {
     let host = Cluster::new();
-    let line = format!("{FORCED_GENERATE} --only a");
-    run_line(
-        host.path(),
-        &format!("{line} --unsafe-head {V3_PAYLOAD_PATH}"),
-    )
-    .expect_exit(0);
+    let line = format!("{FORCED_GENERATE} --only a --unsafe-head {V3_PAYLOAD_PATH}");
+    run_line(host.path(), &line).expect_exit(0);
     append_log_entry(
         &host.path().join("a/raft-log.db"),
         4,

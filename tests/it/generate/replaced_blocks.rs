@@ -106,6 +106,9 @@ fn blocks_in_corrupt_logs_are_seen() {
     }
     let dir = temp_dir();
     copy_dir(cluster.path(), &dir.path().join("raft-state"));
+    force(&dir, ABC_NODES)
+        .expect_exit(1)
+        .expect_in_stderr(&stored_hash());
     assert_refused_until_allowed(&dir, &head_flags(&dir, &main_branch(102)));
 }
 
@@ -133,11 +136,41 @@ fn head_that_continues_the_chain_or_resets_it_needs_no_override() {
 }
 
 #[test]
-fn state_without_a_head_names_the_stored_block() {
-    let output = force(&used_cluster(), &format!("{ABC_NODES} --json")).expect_exit(0);
+fn state_without_a_head_needs_the_override() {
+    assert_refused_until_allowed(&used_cluster(), ABC_NODES);
+
+    let recovered = used_cluster();
+    for line in [
+        "recover plan raft-state --output plan.json",
+        "recover apply plan.json raft-state",
+    ] {
+        run_line(recovered.path(), line).expect_exit(0);
+    }
+    assert_refused_until_allowed(&recovered, ABC_NODES);
+}
+
+#[test]
+fn generated_head_is_only_named_unless_it_was_restored() {
+    let dir = temp_dir();
+    force(&dir, &head_flags(&dir, &main_branch(105))).expect_exit(0);
+    run_line(dir.path(), "backup raft-state backups").expect_exit(0);
+
+    let output = force(&dir, &format!("{ABC_NODES} --json")).expect_exit(0);
     let warnings = output.json()["warnings"].to_string();
     assert!(warnings.contains(&stored_hash()), "{output}");
-    output.expect_in_stderr(&stored_hash());
+
+    run_line(dir.path(), "restore backups raft-state --force").expect_exit(0);
+    assert_refused_until_allowed(&dir, ABC_NODES);
+}
+
+#[test]
+fn refusal_names_a_recovery_and_then_a_reset() {
+    let output = force(&used_cluster(), ABC_NODES).expect_exit(1);
+    insta::assert_snapshot!(output.stderr.replace(&stored_hash(), "HASH"), @r"
+    error: refused by GUARD-004, because the new state discards stored blocks:
+      the replaced state has block 105 (HASH), and the new state has no unsafe head
+    hint: to keep these blocks, use `recover plan`, or start the servers on the current state and send the blocks to the execution clients with `replay`. If the chain was reset, as on a devnet, or to discard the blocks on purpose, add --allow GUARD-004
+    ");
 }
 
 #[test]

@@ -205,7 +205,8 @@ const REPLACING_COMMANDS: [&str; 8] = [
     "log cut state/b --after 4 --allow CUT-001",
     "salvage state/b --in-place",
     "restore backups state --force --allow GUARD-002,GUARD-003,GUARD-004",
-    "generate --output-dir state --nodes a:1,b:1,c:1 --server-ids a,b,c --initial-leader b --force",
+    "generate --output-dir state --nodes a:1,b:1,c:1 --server-ids a,b,c --initial-leader b --force \
+     --allow GUARD-004",
     "recover apply plan.json --state-dir state",
     "recover apply plan.json --state-dir state/b --only b",
 ];

@@ -63,7 +63,7 @@ fn printed_command_undoes_the_replacement_of_server_directories() {
     for line in [
         &format!("restore backups state --force --allow {TERM_ROLLBACK}"),
         "generate --output-dir state --nodes a:1,b:1,c:1 --server-ids a,b,c --initial-leader b \
-         --force",
+         --force --allow GUARD-004",
         "recover apply plan.json --state-dir state",
         "recover apply plan.json --state-dir state/b --only b",
     ] {

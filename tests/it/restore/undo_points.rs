@@ -15,8 +15,8 @@ use crate::common::state::{V3_PAYLOAD, add_snapshot, append_log_entry, read_file
 use crate::common::temp_dir;
 use crate::fixtures::command_line::run_line;
 
-const GENERATE: &str =
-    "generate --output-dir state --nodes a:1,b:1,c:1 --server-ids a,b,c --initial-leader b --force";
+const GENERATE: &str = "generate --output-dir state --nodes a:1,b:1,c:1 --server-ids a,b,c --initial-leader b --force \
+     --allow GUARD-004";
 
 /// Returns the undo points that `undo` lists for `arguments`.
 fn list_points(dir: &Path, arguments: &str) -> Vec<Value> {

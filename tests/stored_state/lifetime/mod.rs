@@ -319,7 +319,9 @@ impl Site<'_> {
         self.remove(&format!("{whole}/{id}"));
         self.rename(&self.server_dir(id), &format!("{whole}/{id}"));
         let members = now.exact_member_flags();
-        let first = self.run(&format!("generate {members} --output-dir {whole} --force"));
+        let first = self.run(&format!(
+            "generate {members} --output-dir {whole} --force --allow GUARD-004"
+        ));
         if !first.is_success() {
             return first;
         }

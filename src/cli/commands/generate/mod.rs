@@ -58,7 +58,8 @@ state of all servers again, including the one that did not start.
 
 Replace the state of all servers or of none. --force refuses to replace only a
 part of a cluster that has produced blocks, because the cluster could lose them.
-It also refuses an unsafe head that discards stored blocks of the same chain.
+It also refuses to discard stored blocks, which state without an unsafe head
+always does. To reset a devnet that way, add --allow GUARD-004.
 
 Exit status:
   0  the state was written, or the same state already exists. With --if-absent,
@@ -155,8 +156,7 @@ pub(crate) struct Options {
     #[arg(long)]
     force: bool,
 
-    /// Override the safety check with this id. GUARD-004 accepts an unsafe head that discards
-    /// blocks
+    /// Override the safety check with this id. GUARD-004 accepts the loss of blocks
     #[arg(long, value_name = "ID", value_parser = [FindingId::RestoreLosesEntries.code()], ignore_case = true, value_delimiter = ',')]
     allow: Vec<String>,
 
