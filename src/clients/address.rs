@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use super::error::ClientError;
 use crate::host::{ConductorFlags, Processes};
+use crate::report::{Finding, FindingId};
 use crate::rpc::Endpoint;
 
 /// A program that holds the chain.
@@ -160,6 +161,18 @@ pub(crate) fn check_server_ids<'a>(
         }),
         _ => Ok(()),
     }
+}
+
+/// Returns the error of [`check_server_ids`] as a warning, for a command that compares the client like
+/// any other. The client of a former member can have the latest blocks.
+pub(crate) fn unknown_id_warning<'a>(
+    addresses: &[ClientAddress],
+    known_ids: impl IntoIterator<Item = &'a str>,
+) -> Option<Finding> {
+    let error = check_server_ids(addresses, known_ids).err()?;
+    let hint = "if the id is misspelled, correct it. Otherwise, keep the client in the list, \
+                because it is compared like any other";
+    Some(Finding::warning(FindingId::ClientNotChecked, error.to_string()).hint(hint))
 }
 
 #[cfg(test)]

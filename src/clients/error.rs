@@ -35,7 +35,8 @@ impl ClientError {
     pub fn hint(&self) -> &'static str {
         match self {
             ClientError::UnknownServer { .. } => {
-                "correct the id in --execution-rpc, or leave that client out"
+                "correct the id in --execution-rpc. If the client is of no member, pass its URL \
+                 without an id"
             }
             ClientError::NoAnswer { fix, .. } => {
                 fix.unwrap_or("correct --execution-rpc or --rpc-header, or start the client")

@@ -20,7 +20,7 @@ mod observation;
 pub use address::ClientAddress;
 pub(crate) use address::{
     ClientKind, check_server_ids, find_client_before_start, find_local_clients, is_malformed_list,
-    split_client_list,
+    split_client_list, unknown_id_warning,
 };
 pub(crate) use comparison::{ClientComparison, ClientFit, Rollback, ancestry_of};
 pub(crate) use concern::{Concern, ConcernKind, ROLLBACK_RUNBOOK};

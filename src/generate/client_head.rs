@@ -17,8 +17,8 @@
 use super::head_error::HeadError;
 use crate::clients::{
     ClientAddress, ClientComparison, ClientFit, ClientKind, Concern, ConcernKind, ObservedClient,
-    ancestry_of, check_server_ids, describe_clients, observe, observe_again, observe_branches,
-    require_answers,
+    ancestry_of, describe_clients, observe, observe_again, observe_branches, require_answers,
+    unknown_id_warning,
 };
 use crate::cluster::{ClusterSpec, Election};
 use crate::head::{self, BlockId, Endpoint, Source, UnsafeHead};
@@ -98,7 +98,6 @@ pub fn fetch_unsafe_head(
     spec: &ClusterSpec,
     options: &HeadOptions<'_>,
 ) -> Result<FetchedHead, HeadError> {
-    check_client_ids(spec, options.clients)?;
     let origin = match options.block {
         BlockId::Latest => HeadOrigin::Latest,
         _ if options.is_block_saved => HeadOrigin::Saved,
@@ -138,26 +137,12 @@ pub fn check_unsafe_head(
     unsafe_head: UnsafeHead,
     options: &HeadOptions<'_>,
 ) -> Result<FetchedHead, HeadError> {
-    check_client_ids(spec, options.clients)?;
     let origin = if options.is_written {
         HeadOrigin::Written
     } else {
         HeadOrigin::Saved
     };
     compare(spec, unsafe_head, origin, observe(options.clients), options)
-}
-
-/// Checks the ids of the execution clients. A server that the new cluster leaves out can still have
-/// the latest blocks, so one whose op-node is listed counts too.
-fn check_client_ids(spec: &ClusterSpec, clients: &[ClientAddress]) -> Result<(), HeadError> {
-    let members = spec.configuration().servers.iter();
-    let op_nodes = clients
-        .iter()
-        .filter(|address| address.kind == ClientKind::OpNode);
-    let known_ids = members
-        .map(|member| member.id.as_str())
-        .chain(op_nodes.filter_map(|address| address.server.as_deref()));
-    Ok(check_server_ids(clients, known_ids)?)
 }
 
 fn load(
@@ -252,6 +237,9 @@ fn compare(
         concerns.into_iter().partition(Concern::is_unanswered);
     let mut unchecked: Vec<Finding> = unanswered.iter().map(to_warning).collect();
     unchecked.extend(check_leader_is_listed(spec, &clients));
+    let members = spec.configuration().servers.iter();
+    let member_ids = members.map(|member| member.id.as_str());
+    unchecked.extend(unknown_id_warning(options.clients, member_ids));
     let mut conflicts: Vec<Finding> = conflicts.iter().map(to_warning).collect();
     if origin == HeadOrigin::Written {
         // The usual hints would stop or roll back a chain that may have continued from this state.

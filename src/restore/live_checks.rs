@@ -6,8 +6,8 @@ use std::path::Path;
 use super::safety_checks::apply_overrides;
 use super::{Error, PreparedRestore, RestoreOptions, RestorePlan};
 use crate::clients::{
-    ClientComparison, ConcernKind, ObservedClient, check_server_ids, find_local_clients, observe,
-    observe_branches, require_answers,
+    ClientComparison, ConcernKind, ObservedClient, find_local_clients, observe, observe_branches,
+    require_answers, unknown_id_warning,
 };
 use crate::lost_blocks::latest_members;
 use crate::other_leader::{OtherLeader, find_other_leader};
@@ -69,7 +69,7 @@ fn check_clients(
         .flat_map(|server| server.now.iter().chain(&server.after))
         .flat_map(|info| &info.configuration)
         .flat_map(|configuration| &configuration.servers);
-    check_server_ids(options.clients, members.map(|member| member.id.as_str()))?;
+    let unknown_id = unknown_id_warning(options.clients, members.map(|member| member.id.as_str()));
 
     let head = plan.restored_head();
     let mut addresses = options.clients.to_vec();
@@ -88,6 +88,7 @@ fn check_clients(
                       in an unknown format (PAY-003)";
         prepared.client_mismatch = Some(reason.to_owned());
     }
+    prepared.plan.findings.extend(unknown_id);
     Ok(())
 }
 

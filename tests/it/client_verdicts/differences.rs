@@ -67,6 +67,12 @@ pub(super) const DIFFERENCES: &[Difference] = &[
         reason: "the plan has already needed an answer, or the override of RECOVER-020",
     },
     Difference {
+        situations: &["an id is misspelled"],
+        checks: &[Verify, RecoverPlan, RecoverPlanFromFile, RecoverApply],
+        verdict: Verdict::Fails,
+        reason: "`verify` replaces nothing, and `recover` knows the former members from its inputs",
+    },
+    Difference {
         situations: &[
             "one dies after its first answer",
             "the head of one is replaced meanwhile",

@@ -135,6 +135,24 @@ fn commands_agree_on_the_same_clients() {
 }
 
 #[test]
+fn blocks_of_a_client_with_an_unknown_id_are_not_discarded() {
+    let dir = workspace();
+    let member = start_client(main_branch(HEAD));
+    let former = start_client(main_branch(HEAD + 2));
+    for check in [
+        Check::GenerateFromClients,
+        Check::GenerateFromFile,
+        Check::FirstStart,
+        Check::Restore,
+    ] {
+        let command = check.command_line();
+        let line = format!("{command} --execution-rpc a={member},d={former}");
+        let output = run_line(dir.path(), &line).expect_exit(1);
+        assert!(output.single_line().contains("105"), "{output}");
+    }
+}
+
+#[test]
 fn every_listed_difference_is_one() {
     for difference in DIFFERENCES {
         for name in difference.situations {

@@ -87,7 +87,7 @@ pub(super) const SITUATIONS: &[Situation] = &[
     Situation {
         name: "an id is misspelled",
         start_clients: || format!("a={0},B={0}", client_at(HEAD)),
-        verdict: Verdict::Fails,
+        verdict: Verdict::Warns,
         evidence: "\"B\", which is not one of the server ids (a, b, c)",
     },
     Situation {
