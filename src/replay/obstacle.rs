@@ -47,7 +47,7 @@ pub(crate) enum Obstacle {
     ClientStateMissing { head: u64 },
     #[error(
         "op-node has gone back to block {op_node}, but its execution client has block {client}. \
-         L1 has probably reorganized"
+         L1 has probably reorganized, or op-supernode has replaced a block"
     )]
     ClientAhead { client: u64, op_node: u64 },
     #[error("cannot query op-node: {0}")]
@@ -254,10 +254,11 @@ impl Obstacle {
             }
             Obstacle::ClientAhead { client, .. } => &format!(
                 "if the chain is halted, check that the L1 origin of block {client} is no longer \
-                 on L1. Only then follow the row on an L1 reorg in `explain \"If a replay does not \
-                 end the halt\"`, which has the commands, and abandons published blocks. If L1 \
-                 still has that origin, restart op-node without the sync mode execution-layer, \
-                 and run `status`. If the chain is not halted, only run `status`"
+                 on L1, or that op-supernode has replaced a block. Only then follow the row on an \
+                 L1 reorg in `explain \"If a replay does not end the halt\"`, which has the \
+                 commands, and abandons published blocks. If neither has happened, restart op-node \
+                 without the sync mode execution-layer, and run `status`. If the chain is not \
+                 halted, only run `status`"
             ),
             Obstacle::OtherBranch { .. }
             | Obstacle::OpNodeSequencing
