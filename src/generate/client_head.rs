@@ -7,7 +7,7 @@
 //! | The head is | Blocks that it discards | A running chain | A lagging initial leader |
 //! |---|---|---|---|
 //! | the latest block of the clients | refused | refused | refused |
-//! | saved, as in a file | refused | refused | a warning |
+//! | saved, as in a file or in unused state | refused | refused | a warning |
 //! | chosen by its number or hash | a warning | a warning | a warning |
 //! | in the output directory already | a warning | a warning | a warning |
 //!
@@ -23,6 +23,7 @@ use crate::clients::{
 use crate::cluster::{ClusterSpec, Election};
 use crate::head::{self, BlockId, Endpoint, Source, UnsafeHead};
 use crate::payload::Head;
+use crate::raft::Configuration;
 use crate::report::{Finding, FindingId, Severity, is_allowed};
 
 const WRITTEN_HEAD_HINT: &str = "if the cluster has already started from this state, leave it \
@@ -87,6 +88,21 @@ enum HeadOrigin {
     Written,
 }
 
+/// The servers that would start from the head.
+#[derive(Clone, Copy)]
+struct NewCluster<'a> {
+    members: &'a Configuration,
+    /// The server that must win the first election, unless the election is open.
+    initial_leader: Option<&'a str>,
+}
+
+/// What a comparison has found, if it does not refuse the head.
+struct Outcome {
+    unchecked: Vec<Finding>,
+    conflicts: Vec<Finding>,
+    clients: Vec<(ObservedClient, ClientFit)>,
+}
+
 /// Fetches the unsafe head for the cluster `spec`, and compares it with all clients. For the latest
 /// block, this waits until a running chain would have produced the next one.
 ///
@@ -113,7 +129,7 @@ pub fn fetch_unsafe_head(
     let Some(endpoint) = bare_endpoint else {
         let clients = observe(options.clients);
         let unsafe_head = load_from_named_clients(spec, &clients, options)?;
-        return compare(spec, unsafe_head, origin, clients, options);
+        return check_new_head(spec, unsafe_head, origin, clients, options);
     };
     let unsafe_head = load(endpoint, options.block, options)?;
     let mut clients = observe(options.clients);
@@ -123,7 +139,7 @@ pub fn fetch_unsafe_head(
         // The head is that client's first answer, and any other block shows a running chain.
         bare.latest = Ok((&unsafe_head.head).into());
     }
-    compare(spec, unsafe_head, origin, clients, options)
+    check_new_head(spec, unsafe_head, origin, clients, options)
 }
 
 /// Compares an unsafe head that was saved earlier, as in a file, with all clients. If one responds,
@@ -142,7 +158,24 @@ pub fn check_unsafe_head(
     } else {
         HeadOrigin::Saved
     };
-    compare(spec, unsafe_head, origin, observe(options.clients), options)
+    check_new_head(spec, unsafe_head, origin, observe(options.clients), options)
+}
+
+/// Compares the `head` in the unused state of the initial leader `leader` like a head from a file,
+/// and returns the warnings.
+pub(super) fn check_stored_head(
+    members: &Configuration,
+    leader: &str,
+    head: &Head,
+    options: &HeadOptions<'_>,
+) -> Result<Vec<Finding>, HeadError> {
+    let cluster = NewCluster {
+        members,
+        initial_leader: Some(leader),
+    };
+    let clients = observe(options.clients);
+    let outcome = compare(cluster, head, HeadOrigin::Saved, clients, options)?;
+    Ok([outcome.unchecked, outcome.conflicts].concat())
 }
 
 fn load(
@@ -192,15 +225,39 @@ fn load_from_named_clients(
     Err(first_error.map_or(HeadError::NoExecutionClient, HeadError::Load))
 }
 
-/// Completes the observation of `clients`, and refuses the head or lists the warnings about it.
-fn compare(
+/// Compares the head of the cluster `spec` with `clients`, and returns it with the results.
+fn check_new_head(
     spec: &ClusterSpec,
     unsafe_head: UnsafeHead,
     origin: HeadOrigin,
-    mut clients: Vec<ObservedClient>,
+    clients: Vec<ObservedClient>,
     options: &HeadOptions<'_>,
 ) -> Result<FetchedHead, HeadError> {
-    let head = &unsafe_head.head;
+    let cluster = NewCluster {
+        members: spec.configuration(),
+        initial_leader: match spec.election() {
+            Election::Named => Some(&spec.leader().id),
+            Election::Open => None,
+        },
+    };
+    let outcome = compare(cluster, &unsafe_head.head, origin, clients, options)?;
+    Ok(FetchedHead {
+        conflicts: messages(&outcome.conflicts),
+        unchecked: messages(&outcome.unchecked),
+        warnings: [outcome.unchecked, outcome.conflicts].concat(),
+        clients: outcome.clients,
+        unsafe_head,
+    })
+}
+
+/// Completes the observation of `clients`, and refuses the head or lists the warnings about it.
+fn compare(
+    cluster: NewCluster<'_>,
+    head: &Head,
+    origin: HeadOrigin,
+    mut clients: Vec<ObservedClient>,
+    options: &HeadOptions<'_>,
+) -> Result<Outcome, HeadError> {
     observe_branches(&mut clients, &head.into());
     if matches!(origin, HeadOrigin::Latest | HeadOrigin::Saved) {
         observe_again(&mut clients);
@@ -215,7 +272,9 @@ fn compare(
     let mut concerns = comparison.concerns();
     concerns.retain(|concern| {
         !matches!(concern.kind, ConcernKind::Behind { .. })
-            || initial_leader(spec).is_some_and(|id| concern.client.belongs_to(id))
+            || cluster
+                .initial_leader
+                .is_some_and(|id| concern.client.belongs_to(id))
     });
 
     let accepts_loss = is_allowed(options.allow, FindingId::RestoreLosesEntries.code());
@@ -227,7 +286,7 @@ fn compare(
             if !accepts_loss {
                 check_no_block_is_discarded(&concerns, head)?;
             }
-            check_leader_can_start(&concerns, &comparison, spec)?;
+            check_leader_can_start(&concerns, &comparison, cluster.members)?;
         }
         HeadOrigin::Saved if !accepts_loss => check_head_is_current(&concerns, head)?,
         HeadOrigin::Saved | HeadOrigin::Chosen | HeadOrigin::Written => {}
@@ -236,9 +295,12 @@ fn compare(
     let (unanswered, conflicts): (Vec<_>, Vec<_>) =
         concerns.into_iter().partition(Concern::is_unanswered);
     let mut unchecked: Vec<Finding> = unanswered.iter().map(to_warning).collect();
-    unchecked.extend(check_leader_is_listed(spec, &clients));
-    let members = spec.configuration().servers.iter();
-    let member_ids = members.map(|member| member.id.as_str());
+    unchecked.extend(check_leader_is_listed(cluster, &clients));
+    let member_ids = cluster
+        .members
+        .servers
+        .iter()
+        .map(|member| member.id.as_str());
     unchecked.extend(unknown_id_warning(options.clients, member_ids));
     let mut conflicts: Vec<Finding> = conflicts.iter().map(to_warning).collect();
     if origin == HeadOrigin::Written {
@@ -247,12 +309,10 @@ fn compare(
             conflict.hint = Some(WRITTEN_HEAD_HINT.to_owned());
         }
     }
-    Ok(FetchedHead {
-        conflicts: messages(&conflicts),
-        unchecked: messages(&unchecked),
-        warnings: [unchecked, conflicts].concat(),
+    Ok(Outcome {
+        unchecked,
+        conflicts,
         clients: comparison.fits(),
-        unsafe_head,
     })
 }
 
@@ -268,14 +328,6 @@ fn to_warning(concern: &Concern<'_>) -> Finding {
         _ => FindingId::RestoreLosesEntries,
     };
     concern.to_finding(id, Severity::Warning)
-}
-
-/// Returns the server that must win the first election, if there is one.
-fn initial_leader(spec: &ClusterSpec) -> Option<&str> {
-    match spec.election() {
-        Election::Named => Some(&spec.leader().id),
-        Election::Open => None,
-    }
 }
 
 fn check_chain_is_halted(concerns: &[Concern<'_>]) -> Result<(), HeadError> {
@@ -334,11 +386,11 @@ fn check_head_is_current(concerns: &[Concern<'_>], head: &Head) -> Result<(), He
 fn check_leader_can_start(
     concerns: &[Concern<'_>],
     comparison: &ClientComparison<'_>,
-    spec: &ClusterSpec,
+    members: &Configuration,
 ) -> Result<(), HeadError> {
     for concern in concerns {
         if let ConcernKind::Behind { latest, .. } = concern.kind {
-            let ready_voters = comparison.ready_voters(spec.configuration());
+            let ready_voters = comparison.ready_voters(members);
             return Err(HeadError::LeaderIsBehind {
                 reason: concern.message(),
                 latest_hash: latest.hash,
@@ -351,8 +403,8 @@ fn check_leader_can_start(
 
 /// Warns if the user has listed clients, but not that of the initial leader. A bare URL may be that
 /// client.
-fn check_leader_is_listed(spec: &ClusterSpec, clients: &[ObservedClient]) -> Option<Finding> {
-    let leader = initial_leader(spec)?;
+fn check_leader_is_listed(cluster: NewCluster<'_>, clients: &[ObservedClient]) -> Option<Finding> {
+    let leader = cluster.initial_leader?;
     let has_list = clients.iter().any(|client| client.is_requested);
     let has_leader = clients
         .iter()

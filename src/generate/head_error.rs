@@ -61,7 +61,8 @@ impl HeadError {
                  host. Only then correct the unsafe head on all hosts, with the latest block of the \
                  highest client, and repeat the first start. If the rollback is intended, roll \
                  those clients back to block {} (`{ROLLBACK_RUNBOOK}`) and try again, or run this \
-                 command once by hand with --allow GUARD-004, which no variable can set",
+                 command once by hand with --allow GUARD-004, which no variable can set. With \
+                 --if-absent, the initial leader still starts only after the rollback",
                 head.number
             )),
             HeadError::ChainIsRunning { .. } => Some(

@@ -54,9 +54,9 @@ pub(crate) fn stored_role(node: &Node) -> StoredRole {
         .first
         .zip(node.log.last)
         .is_some_and(|((_, first_term), (_, last_term))| last_term > first_term);
-    let is_unused = node.is_planned();
-    if is_unused && demotes_no_server && ends_in_later_term && voted_for.as_ref() == Some(&node.id)
-    {
+    // After a failed election, its vote has the advertised address, which may not be listed.
+    let has_voted_for_other = voted_for.is_some_and(|id| id != node.id);
+    if node.is_planned() && demotes_no_server && ends_in_later_term && !has_voted_for_other {
         return StoredRole::InitialLeader;
     }
     StoredRole::Member(Suffrage::Voter)

@@ -10,26 +10,24 @@ use crate::plan::Plan;
 
 impl Options {
     /// Returns the clients of `--execution-rpc`, the `op_nodes` of `--members`, and the clients of
-    /// this host. State without an unsafe head is compared with none.
+    /// this host.
     pub(super) fn list_clients(
         &self,
         spec: &ClusterSpec,
-        op_nodes: Vec<ClientAddress>,
+        op_nodes: &[ClientAddress],
     ) -> Result<Vec<ClientAddress>, Failure> {
-        self.head.refuse_unused_flags()?;
-        if !self.head.is_given() {
-            return Ok(Vec::new());
+        let mut clients = [&self.head.clients()?, op_nodes].concat();
+        if let Some(id) = &self.only {
+            clients.extend(find_client_before_start(id, &self.output_dir));
+            return Ok(clients);
         }
-        let mut local = match &self.only {
-            Some(id) => Vec::from_iter(find_client_before_start(id, &self.output_dir)),
-            None => find_local_clients(&[&self.output_dir]),
-        };
+        let mut local = find_local_clients(&[&self.output_dir]);
         // Another cluster can share the storage directory.
         local.retain(|client| {
             let mut ids = client.server.iter();
             ids.any(|id| spec.configuration().server(id).is_some())
         });
-        Ok([self.head.clients()?, op_nodes, local].concat())
+        Ok([clients, local].concat())
     }
 
     /// Loads the unsafe head, if a source was given, and compares it with `clients`.

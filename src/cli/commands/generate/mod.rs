@@ -81,7 +81,8 @@ client of a local op-conductor that uses the output directory. It is refused if 
 producing blocks, or if a client is ahead, on another branch or sequencing. The highest block is \
 also refused if the initial leader's client is more than one block behind. A client that does not \
 respond is listed as not checked. A block that --block selects by number or hash is refused for \
-the clients only with --if-absent.";
+the clients only with --if-absent. That flag also repeats the comparison for the stored head of the \
+initial leader, until the first election.";
 
 /// Generate the initial Raft state for every server of a new cluster
 ///
@@ -192,20 +193,25 @@ impl Options {
         }
         let absent_id = self.only.as_ref().filter(|_| self.init_container.if_absent);
         if let Some(id) = absent_id
-            && let Some(skipped) = self.check_if_absent(id, &spec)?
+            && let Some(skipped) = self.check_if_absent(id, &spec, &op_nodes)?
         {
             self.warn_of_other_owner(&spec);
             return self.print_skipped(id, &skipped);
         }
 
-        let clients = self.list_clients(&spec, op_nodes)?;
+        self.head.refuse_unused_flags()?;
+        let clients = if self.head.is_given() {
+            self.list_clients(&spec, &op_nodes)?
+        } else {
+            Vec::new()
+        };
         let fetched = match self.choose_head(&spec, &clients) {
             Ok(fetched) => fetched,
             Err(failure) => {
                 // The other servers may have started the chain while the clients were queried.
                 if let Some(id) = absent_id
                     && failure.is_refusal()
-                    && let Ok(Some(skipped)) = self.check_if_absent(id, &spec)
+                    && let Ok(Some(skipped)) = self.check_if_absent(id, &spec, &op_nodes)
                 {
                     return self.print_skipped(id, &skipped);
                 }

@@ -8,28 +8,30 @@ use anyhow::anyhow;
 use clap::Args;
 
 use self::text::SkipMessage;
-use super::{Options, unknown_server_failure};
+use super::{Options, report_findings, unknown_server_failure};
 use crate::cli::args::secret::{self, Secret};
 use crate::cli::failure::Failure;
 use crate::cli::render::json::generate::{IfAbsentOutput, SkipReason};
 use crate::cli::render::output::{error_if_quiet, notice};
 use crate::cli::render::replacement_notices::report_interrupted_replacement;
+use crate::clients::ClientAddress;
 use crate::cluster::{ClusterSpec, check_id};
 use crate::durable::Root;
 use crate::generate::{
     self, ClusterSearch, ClusterSearchError, EmptyServer, EmptyServerDecision, ExistingState,
-    PeerLocations, check_first_start, inspect_existing_state,
+    HeadOptions, PeerLocations, check_first_start, inspect_existing_state,
 };
 use crate::head::Endpoint;
 use crate::payload::Head;
-use crate::report::with_sources;
+use crate::report::{Finding, with_sources};
 use crate::state::Node;
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Init containers")]
 pub(crate) struct IfAbsentOptions {
     /// Generate the state of the server named by --only, unless that server already has state. The
-    /// server's own valid state is kept. Corrupt state and the state of another server are refused
+    /// server's own valid state is kept. Corrupt state and the state of another server are refused,
+    /// and so is the initial leader's unused state if the chain has left its unsafe head
     #[arg(long, requires = "only", conflicts_with = "force")]
     pub(crate) if_absent: bool,
 
@@ -78,6 +80,7 @@ impl Options {
         &self,
         id: &str,
         spec: &ClusterSpec,
+        op_nodes: &[ClientAddress],
     ) -> Result<Option<SkippedServer>, Failure> {
         // The id becomes part of a path.
         check_id(id).map_err(|error| Failure::new(anyhow!("--only: {id:?} {error}")))?;
@@ -88,11 +91,14 @@ impl Options {
                 if node.is_freshly_generated() {
                     check_first_start(id, members, &self.output_dir)?;
                 }
+                let warnings = self.compare_stored_head(&node, spec, op_nodes)?;
+                report_findings(&warnings);
                 let changed = generate::find_changed_inputs(&node, spec, || self.head_to_compare());
                 if let Some(warning) = text::changed_inputs_warning(&changed) {
                     error_if_quiet(format_args!("warning: {warning}"));
                 }
-                let message = text::kept_message(&node, members, &self.init_container, &changed);
+                let message = text::kept_message(&node, members, &self.init_container, &changed)
+                    .with_reported(&warnings);
                 return Ok(Some(SkippedServer {
                     reason: SkipReason::Kept,
                     node: Some(node),
@@ -142,6 +148,32 @@ impl Options {
                  running cluster, pass --peer-rpc URL, and then run `member add`",
             )),
         }
+    }
+
+    /// Compares the head of `node` with the clients if that server is about to hold the cluster's
+    /// first election, and returns the warnings.
+    fn compare_stored_head(
+        &self,
+        node: &Node,
+        spec: &ClusterSpec,
+        op_nodes: &[ClientAddress],
+    ) -> Result<Vec<Finding>, Failure> {
+        let Some(head) = generate::head_of_first_election(node) else {
+            return Ok(Vec::new());
+        };
+        let clients = self.list_clients(spec, op_nodes)?;
+        let mut options = HeadOptions::new(&clients);
+        options.allow = &self.allow;
+        let result = generate::check_postponed_start(node, &head, &options);
+
+        // A running op-conductor may have started the chain while the clients were queried.
+        if result.is_err()
+            && let Ok(ExistingState::Own(current)) = self.inspect_server(&node.id, spec)
+            && current.has_been_used()
+        {
+            return Ok(Vec::new());
+        }
+        Ok(result?)
     }
 
     /// Returns the block in the file of `--unsafe-head`. A server that has its state does not need

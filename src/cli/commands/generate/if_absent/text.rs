@@ -7,6 +7,7 @@ use crate::cli::render::text::{ResultWord, fields, paragraph, result_line, shell
 use crate::cluster::canonical_address;
 use crate::generate::{ChangedInput, Join};
 use crate::raft::Configuration;
+use crate::report::Finding;
 use crate::state::Node;
 
 const FIRST_START_STILL_SET: &str = "--first-start is still set, although the cluster has already \
@@ -47,9 +48,20 @@ enum Note {
     Paragraph(String),
     /// A command, which is not wrapped so that it can be pasted.
     Command(&'static str),
+    /// A warning that is already on standard error, and that only the JSON output repeats.
+    Reported(String),
 }
 
 impl SkipMessage {
+    /// Adds `warnings` that have already been printed.
+    pub(super) fn with_reported(mut self, warnings: &[Finding]) -> SkipMessage {
+        for Finding { id, message, .. } in warnings {
+            self.result_word = ResultWord::Warning;
+            self.notes.push(Note::Reported(format!("{id}: {message}")));
+        }
+        self
+    }
+
     /// Renders the message. `node` is the existing state in `directory`.
     pub(super) fn render(&self, directory: &Path, node: Option<&Node>) -> String {
         let mut text = result_line(self.result_word, &self.summary);
@@ -64,6 +76,7 @@ impl SkipMessage {
             text += &match note {
                 Note::Paragraph(advice) => format!("\n{}", paragraph(advice)),
                 Note::Command(command) => format!("  {command}\n"),
+                Note::Reported(_) => continue,
             };
         }
         text
@@ -74,7 +87,7 @@ impl SkipMessage {
         self.notes
             .iter()
             .map(|note| match note {
-                Note::Paragraph(advice) => advice.clone(),
+                Note::Paragraph(advice) | Note::Reported(advice) => advice.clone(),
                 Note::Command(command) => (*command).to_owned(),
             })
             .collect()
