@@ -18,7 +18,7 @@ use super::{Classification, Quorum};
 use crate::raft::Index;
 use crate::recover::inputs::block_evidence::BlockEvidence;
 
-/// The voters that have usable state among the inputs, and whether they are a quorum.
+/// The voters that have current state among the inputs, and whether they are a quorum.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Coverage {
     /// Whether no committed entry can be lost. That needs [`Coverage::covered_by_inputs`], and that
@@ -104,7 +104,7 @@ impl Coverage {
 
     fn tally(&self) -> String {
         format!(
-            "Usable state: {} of {} voters, {} required.",
+            "Current state: {} of {} voters, {} required.",
             self.counted.len(),
             self.voter_count,
             self.quorum
@@ -115,7 +115,7 @@ impl Coverage {
     fn describe(&self, classification: &Classification<'_>) -> String {
         let tally = self.tally();
         let source = &classification.source;
-        let loss = format!("Entries after index {} may be lost.", source.index);
+        let loss = format!("Entries after index {} may be missing.", source.index);
         match classification.quorum() {
             Quorum::Proven => format!("{} {tally}", describe_proven_quorum(classification)),
             Quorum::Unproven => format!(

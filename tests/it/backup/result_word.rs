@@ -45,9 +45,10 @@ fn backup_and_restore_of_generated_state_are_ok_without_findings_or_next_steps()
         // Only `backup` warns, because the state is unused.
         let warning_count = usize::from(command.starts_with("backup "));
         assert_eq!(output.matches("warning").count(), warning_count, "{output}");
-        for unexpected in ["Next step", "recover plan"] {
-            assert!(!output.contains(unexpected), "{command}: {output}");
-        }
+        assert!(!output.contains("Next step"), "{command}: {output}");
+        // The files cannot show whether the chain has advanced since the backup.
+        let is_restore = command.starts_with("restore ");
+        assert_eq!(output.contains("recover plan"), is_restore, "{output}");
     }
 }
 

@@ -315,7 +315,7 @@ impl RestoreFlags {
             })?;
             return Ok(Verdict::Failed);
         }
-        self.commit(prepared, skipped)?;
+        self.commit(prepared, &invocation, skipped)?;
         Ok(Verdict::Passed)
     }
 
@@ -364,7 +364,12 @@ impl RestoreFlags {
     }
 
     /// Replaces the current state with the staged backup, and prints the result.
-    fn commit(&self, prepared: PreparedRestore, skipped: &[SkippedBackup]) -> Result<(), Failure> {
+    fn commit(
+        &self,
+        prepared: PreparedRestore,
+        invocation: &Invocation<'_>,
+        skipped: &[SkippedBackup],
+    ) -> Result<(), Failure> {
         let Restored { plan, committed } = with_spinner("replacing", || prepared.apply())?;
         for recovery in &committed.interrupted {
             report_interrupted_replacement(recovery);
@@ -384,7 +389,7 @@ impl RestoreFlags {
         // Without --force, the details were shown before the prompt.
         let render = || {
             if self.force {
-                text::render_detailed_success(&plan, kept, &self.allow)
+                text::render_detailed_success(&plan, kept, invocation)
             } else {
                 text::render_success(&plan, kept)
             }

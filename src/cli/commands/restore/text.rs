@@ -32,13 +32,13 @@ pub(super) fn render_success(plan: &RestorePlan, kept: Option<&Path>) -> String 
 pub(super) fn render_detailed_success(
     plan: &RestorePlan,
     kept: Option<&Path>,
-    allowed_ids: &[String],
+    invocation: &Invocation<'_>,
 ) -> String {
     join_sections(&[
         success_line(plan),
         comparison_text(plan),
-        unsafe_head_text(plan),
-        accepted_findings_text(plan, allowed_ids),
+        unsafe_head_text(plan, invocation),
+        accepted_findings_text(plan, invocation.options.allow),
         kept.map(undo_instructions).unwrap_or_default(),
     ])
 }
@@ -88,17 +88,9 @@ pub(super) fn render_dry_run(plan: &RestorePlan, invocation: &Invocation<'_>) ->
 
 /// Renders what the operator needs to know before confirming the restore.
 pub(super) fn render_preview(plan: &RestorePlan, invocation: &Invocation<'_>) -> String {
-    let mut head_text = unsafe_head_text(plan);
-    if !head_text.is_empty() {
-        let PlanSuggestion { notes, command } = suggest_plan(&[&plan.backup], invocation);
-        head_text += &paragraph(&format!(
-            "If the chain has advanced since the backup, create a recovery plan instead. {notes}"
-        ));
-        head_text += &format!("  {command}\n");
-    }
     join_sections(&[
         comparison_text(plan),
-        head_text,
+        unsafe_head_text(plan, invocation),
         accepted_findings_text(plan, &[]),
     ])
 }
@@ -194,15 +186,21 @@ fn comparison_text(plan: &RestorePlan) -> String {
     text
 }
 
-/// Renders the block that the execution clients must be at, if the backup has an unsafe head.
-fn unsafe_head_text(plan: &RestorePlan) -> String {
+/// Renders the block that the execution clients must be at, and the command for a chain that has
+/// passed it. The text is empty if the backup has no unsafe head.
+fn unsafe_head_text(plan: &RestorePlan, invocation: &Invocation<'_>) -> String {
     let Some(Head { number, hash, .. }) = plan.restored_head() else {
         return String::new();
     };
-    paragraph(&format!(
+    let requirement = paragraph(&format!(
         "Sequencing requires every execution client to be at block {number} ({hash}) or at its \
          parent."
-    ))
+    ));
+    let PlanSuggestion { notes, command } = suggest_plan(&[&plan.backup], invocation);
+    let advice = paragraph(&format!(
+        "If the chain has advanced since the backup, create a recovery plan instead. {notes}"
+    ));
+    format!("{requirement}{advice}  {command}\n")
 }
 
 /// Renders the sizes of the files that the restore replaces, creates or removes.

@@ -14,7 +14,7 @@ pub(super) fn inputs_table(file: &PlanFile, inputs: &[Input]) -> String {
         "LAST INDEX",
         "LAST TERM",
         "UNSAFE HEAD",
-        "USABLE",
+        "COUNTED",
     ];
     let rows = file.inputs.iter().map(|input| input_row(input, inputs));
     narrow_table(&header, rows)
@@ -32,7 +32,7 @@ fn input_row(input: &PlannedInput, inputs: &[Input]) -> Vec<String> {
         (Origin::Backup, None) => "backup".to_owned(),
         (Origin::Collected, _) => "collected".to_owned(),
     };
-    let usable = match &input.uncounted {
+    let counted = match &input.uncounted {
         Some(reason) => format!("no ({reason})"),
         None => "yes".to_owned(),
     };
@@ -48,7 +48,7 @@ fn input_row(input: &PlannedInput, inputs: &[Input]) -> Vec<String> {
         or_dash(facts.last.map(|last| last.index)),
         or_dash(facts.last.map(|last| last.term)),
         head,
-        usable,
+        counted,
     ]
 }
 

@@ -10,8 +10,21 @@ use crate::cli::render::findings::{findings_text, findings_with_accepted_risks};
 use crate::cli::render::next_steps::next_steps;
 use crate::cli::render::text::{ResultWord, name_list, paragraph, result_line, wrap};
 use crate::cli::render::verbosity::Verbosity;
-use crate::recover::{CatchUp, Input, PlanFile, PlanOutcome, PlannedHead};
-use crate::report::Severity;
+use crate::clients::ClientFit;
+use crate::recover::{CatchUp, Input, PlanFile, PlanOutcome, PlanRemedy, PlannedHead};
+use crate::report::{FindingId, Severity};
+
+/// The safety checks that ask for a fact which only the operator can know, each with that fact.
+const CONFIRMATIONS: [(FindingId, &str); 2] = [
+    (
+        FindingId::RecoveryMayLoseEntries,
+        "no other node has a later block",
+    ),
+    (
+        FindingId::RecoveryRisksSplitBrain,
+        "no lost server can return with its old state",
+    ),
+];
 
 /// Everything that the text shows about a plan.
 pub(super) struct PlanReport<'a> {
@@ -32,7 +45,11 @@ impl PlanReport<'_> {
             planned, output, ..
         } = *self;
         let file = &planned.file;
-        let mut text = headline(planned, output);
+        let mut text = if self.is_accepted() {
+            headline(planned, output)
+        } else {
+            refusal_summary(planned)
+        };
         text += &paragraph(&file.coverage.summary);
         if let Some(network) = &file.network {
             text += &wrap("", 2, &format!("Network: {network}"));
@@ -81,17 +98,43 @@ impl PlanReport<'_> {
     }
 }
 
-/// Renders the first line, which states whether the plan was refused, written or only previewed.
-fn headline(planned: &PlanOutcome, output: Option<&Path>) -> String {
-    if !planned.refused_by.is_empty() {
-        let reason = if planned.file.coverage.covered_by_inputs {
-            "the plan failed a safety check"
-        } else {
-            "blocks may be lost"
-        };
-        return result_line(ResultWord::Refused, reason);
+/// Renders the first lines of a refused plan: the block that it keeps, whether the clients agree, and
+/// what the operator must confirm. Every recovery from a backup begins with such a refusal.
+fn refusal_summary(planned: &PlanOutcome) -> String {
+    let mut confirmations = Vec::new();
+    if let Some(PlanRemedy::FixOrAllow { checks }) = &planned.remedy {
+        for (id, fact) in CONFIRMATIONS {
+            if checks.contains(&id.code()) {
+                confirmations.push(fact);
+            }
+        }
     }
+    let client_count = planned.clients.len();
+    let fits = planned.clients.iter().map(|(_, fit)| *fit);
+    let ready_count = fits.filter(|fit| *fit == ClientFit::Ready).count();
 
+    let reason = if ready_count > 0 && confirmations.len() == planned.refused_by.len() {
+        "needs your confirmation"
+    } else if planned.file.coverage.covered_by_inputs {
+        "failed a safety check"
+    } else {
+        "other blocks may be lost"
+    };
+    let number = planned.file.head.number;
+    let headline = format!("the plan keeps the chain up to block {number}, but {reason}");
+
+    let mut details = match client_count {
+        0 => "No client was compared with that block.".to_owned(),
+        _ => format!("Clients that agree with that block: {ready_count} of {client_count}."),
+    };
+    if !confirmations.is_empty() {
+        details += &format!(" Confirm that {}.", confirmations.join(", and that "));
+    }
+    result_line(ResultWord::Refused, &headline) + &paragraph(&details)
+}
+
+/// Renders the first line of an accepted plan, which states whether it was written or only previewed.
+fn headline(planned: &PlanOutcome, output: Option<&Path>) -> String {
     let has_warnings = planned
         .findings
         .iter()
