@@ -6,14 +6,13 @@
 use std::path::Path;
 
 use super::error::Error;
+use super::other_network::check_kept_network;
 use super::used_state::is_from_generate;
-use crate::cluster::{CLUSTER_FILE, ClusterSpec, canonical_address, have_common_member};
+use crate::cluster::{ClusterSpec, canonical_address, have_common_member};
 use crate::durable::{self, JournalState, Presence, presence};
 use crate::raft::{Configuration, Suffrage};
 use crate::report::{Finding, Severity};
-use crate::state::{
-    self, CheckLevel, Node, PathKind, ServerDirs, StateDir, has_state, is_server, read_network,
-};
+use crate::state::{self, CheckLevel, Node, PathKind, ServerDirs, StateDir, has_state, is_server};
 
 const MOVE_AWAY_HINT: &str = "if the contents of this path are no longer needed, move them \
                               elsewhere and run this command again";
@@ -244,7 +243,7 @@ fn validate_state(node: Node, spec: &ClusterSpec, root: &Path) -> Result<Existin
     };
     configurations.check_membership(&node)?;
     configurations.check_address(&node)?;
-    check_network(spec, root)?;
+    check_kept_network(spec, root)?;
     Ok(ExistingState::Own(Box::new(node)))
 }
 
@@ -348,27 +347,6 @@ impl Configurations<'_> {
              ID=HOST:PORT`",
         ))
     }
-}
-
-/// Refuses if cluster.json names another network than the flags.
-fn check_network(spec: &ClusterSpec, root: &Path) -> Result<(), Error> {
-    let path = root.join(CLUSTER_FILE);
-    let members = spec.configuration().servers.iter();
-    if let Some(expected) = spec.network()
-        && let Some(stored) = read_network(root, members.map(|member| member.id.as_str()))
-        && stored != expected
-    {
-        return Err(Error::refusal(
-            &format!(
-                "according to {}, this state belongs to the network {stored:?}, not to \
-                 {expected:?}",
-                path.display()
-            ),
-            "mount this server's own volume, or correct --network. If the chain was renamed, \
-             change the name in that file",
-        ));
-    }
-    Ok(())
 }
 
 /// Returns the id of the server for which unused state was generated, if the state shows it.

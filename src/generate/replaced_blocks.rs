@@ -6,9 +6,11 @@
 //! - Freshly generated state can be replaced by state without a head, because its block is only a
 //!   copy of an input.
 
+use super::other_network::check_replaced_network;
 use super::used_state::is_from_generate;
 use super::{Error, WriteOptions};
 use crate::clients::{KnownBlocks, ObservedClient, observe, observe_branches};
+use crate::cluster::CLUSTER_FILE;
 use crate::durable::Root;
 use crate::lost_blocks::{CurrentServer, NewState, check_blocks_kept};
 use crate::payload::{Ancestry, BlockRef, Fate, Head};
@@ -19,7 +21,7 @@ use crate::report::{Finding, FindingId, Severity, apply_allow_list};
 /// the warnings and notes.
 ///
 /// # Errors
-/// Refuses state that discards a block, unless `options` allow that.
+/// Refuses state that discards a block or replaces another network, unless `options` allow that.
 pub(super) fn check_replaced_blocks(
     plan: &Plan<'_>,
     root: &Root,
@@ -32,7 +34,13 @@ pub(super) fn check_replaced_blocks(
         let directory = root.locate_after_recovery(id);
         servers.push(CurrentServer::read(&directory, id, &mut ancestry)?);
     }
-    let mut findings = Vec::from_iter(unknown_head_warning(&servers));
+    // The wrong directory would also explain any other refusal, so it is reported first.
+    let cluster_file = root.locate_after_recovery(CLUSTER_FILE);
+    let storage_dir = cluster_file.parent().unwrap_or(root.path());
+    let other_network = check_replaced_network(plan.spec(), storage_dir, &servers, options.allow)?;
+
+    let mut findings = Vec::from_iter(other_network);
+    findings.extend(unknown_head_warning(&servers));
     findings.extend(unknown_blocks_error(&servers));
     match plan.payload().and_then(|payload| Head::peek(payload).ok()) {
         Some(head) => findings.extend(compare_head(servers, &head, ancestry, options)),

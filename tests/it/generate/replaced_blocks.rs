@@ -174,6 +174,41 @@ fn refusal_names_a_recovery_and_then_a_reset() {
 }
 
 #[test]
+fn used_state_of_another_network_needs_its_own_override() {
+    let dir = used_cluster();
+    let flags = head_flags(&dir, &main_branch(105));
+    // Freshly generated state can get another name.
+    for name in ["typo", "one"] {
+        force(&dir, &format!("{flags} --output-dir new --network {name}")).expect_exit(0);
+        force(
+            &dir,
+            &format!("{flags} --output-dir new --network {name} --initial-term 5"),
+        )
+        .expect_exit(0);
+    }
+    let [from, to] = ["new", "raft-state"].map(|root| dir.path().join(root).join("cluster.json"));
+    fs::copy(from, to).unwrap();
+
+    let before = read_file_tree(dir.path());
+    for mode in ["--dry-run", "", "--allow GUARD-004"] {
+        force(&dir, &format!("{flags} --network two {mode}"))
+            .expect_exit(1)
+            .expect_in_stderr("--allow GUARD-014");
+    }
+    for same in ["--network one", ""] {
+        force(&dir, &format!("{flags} {same} --dry-run")).expect_exit(0);
+    }
+    assert!(read_file_tree(dir.path()) == before);
+
+    force(
+        &dir,
+        &format!("{flags} --network two --allow GUARD-014 --quiet"),
+    )
+    .expect_exit(0)
+    .expect_in_stderr("\"one\"");
+}
+
+#[test]
 fn no_server_is_written_beside_its_cluster_with_blocks() {
     for (is_a_lost, flags, staying) in [
         (true, format!("{ABC_NODES} --only a"), &["b", "c"][..]),

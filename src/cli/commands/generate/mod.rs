@@ -157,8 +157,9 @@ pub(crate) struct Options {
     #[arg(long)]
     force: bool,
 
-    /// Override the safety check with this id. GUARD-004 accepts the loss of blocks
-    #[arg(long, value_name = "ID", value_parser = [FindingId::RestoreLosesEntries.code()], ignore_case = true, value_delimiter = ',')]
+    /// Override the safety check with this id. GUARD-004 accepts the loss of blocks, and GUARD-014
+    /// lets --force replace the used state of another network
+    #[arg(long, value_name = "ID", value_parser = [FindingId::RestoreLosesEntries.code(), FindingId::RestoreOtherNetwork.code()], ignore_case = true, value_delimiter = ',')]
     allow: Vec<String>,
 
     #[command(flatten)]
