@@ -21,6 +21,7 @@ pub(crate) mod problem;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod timeline;
+pub(crate) mod versions;
 
 pub(crate) use classify::{classify, clocks, notes, takeover};
 pub(crate) use next_step::choose_next_step;

@@ -19,7 +19,7 @@ use crate::cli::render::progress::with_spinner;
 use crate::cli::render::verbosity::Verbosity;
 use crate::host::{ConductorProcess, Discovery, Processes};
 use crate::status::durability::Durability;
-use crate::status::observation::Observations;
+use crate::status::observation::{ExpectedVersions, Observations};
 use crate::status::observe::{
     CheckRequest, ObservedClusters, SavedBlocksPath, StatusTimeouts, involves_local_host,
     observe_block_sources, observe_clusters, observe_durability, observe_local,
@@ -65,6 +65,7 @@ pub(super) enum Layout {
 pub(crate) struct RunningClusterCheck<'a> {
     /// The file of `--expect`.
     pub(super) expected: Option<ExpectedMembers>,
+    pub(super) expected_versions: ExpectedVersions,
     pub(super) saved_blocks: Option<&'a Path>,
     pub(super) format: Format,
     pub(super) layout: Layout,
@@ -140,7 +141,7 @@ impl RunningClusterCheck<'_> {
         match observe_clusters(&targets.cluster, conductors, netns_id, timeouts, request) {
             ObservedClusters::Named(mut observations) => {
                 if !observations.is_empty() {
-                    self.set_expected_members(&mut observations, targets.network.as_deref())?;
+                    self.set_expectations(&mut observations, targets.network.as_deref())?;
                     observe_block_sources(&mut observations, saved, timeouts.files);
                 }
                 let durability = observe_durability(&mut observations, saved, timeouts.files);
@@ -155,7 +156,7 @@ impl RunningClusterCheck<'_> {
                 for cluster in &mut clusters {
                     let mut durability = Durability::default();
                     if let Ok(observations) = &mut cluster.observations {
-                        self.set_expected_members(observations, None)?;
+                        self.set_expectations(observations, None)?;
                         observe_block_sources(observations, saved, timeouts.files);
                         durability = observe_durability(observations, saved, timeouts.files);
                     }
@@ -170,13 +171,14 @@ impl RunningClusterCheck<'_> {
         }
     }
 
-    /// Adds the members that `--expect` lists for the observed cluster. `listed_network` is its
-    /// name in the file of `--members`.
-    fn set_expected_members(
+    /// Adds the expected versions, and the members that `--expect` lists for the observed cluster.
+    /// `listed_network` is its name in the file of `--members`.
+    fn set_expectations(
         &self,
         observations: &mut Observations,
         listed_network: Option<&str>,
     ) -> Result<(), Failure> {
+        observations.expected_versions = self.expected_versions.clone();
         let Some(expected) = &self.expected else {
             return Ok(());
         };

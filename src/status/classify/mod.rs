@@ -36,6 +36,14 @@ pub(crate) fn classify(observations: &Observations) -> ClusterStatus {
     log_problems::find(&view, production, &mut problems);
     cluster_problems::find(&view, production, &mut problems);
     transfers::find(&view, production, &mut problems);
+    // The goal of a rollout counts only in a cluster that is otherwise sound, so that it never
+    // changes the diagnosis of a fault.
+    if matches!(
+        state(&view, production, &problems.problems),
+        State::Healthy | State::Standby
+    ) {
+        find_unexpected_versions(observations, &mut problems);
+    }
     let problems = problems.into_sorted(&view);
 
     let state = state(&view, production, &problems);
@@ -54,6 +62,19 @@ pub(crate) fn classify(observations: &Observations) -> ClusterStatus {
         not_checked: not_checked::find(&view, &problems, quorum),
         servers,
         problems,
+    }
+}
+
+/// Reports the servers that are not seen to run the version that the user expects.
+fn find_unexpected_versions(observations: &Observations, problems: &mut ProblemList) {
+    let expected = &observations.expected_versions;
+    for server in &observations.servers {
+        if let Some(mismatch) = expected.compare(server, observations) {
+            problems.add(ProblemCause::UnexpectedVersion(mismatch), server);
+        }
+    }
+    for (id, mismatch) in expected.unknown_ids(observations) {
+        problems.add_for_member(ProblemCause::UnexpectedVersion(mismatch), id);
     }
 }
 

@@ -255,6 +255,10 @@ pub(crate) enum Runbook {
     ReplayBlocks,
     /// "Add a server" and "Remove a server" in docs/guides/operations.md.
     ChangeMembership,
+    /// docs/guides/upgrade.md.
+    Upgrade,
+    /// The row of `unexpected_version` in docs/reference/problems.md.
+    RevealVersion,
     /// The row of `outdated_membership` in docs/reference/problems.md.
     AddAgain,
     /// The row of `wrong_raft_address` in docs/reference/problems.md.

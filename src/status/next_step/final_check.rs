@@ -77,6 +77,8 @@ impl<'a> SequencerEffect<'a> {
                 Runbook::ReturnToRaft => SequencerEffect::StopsAllAndStarts,
                 Runbook::ChainHalted
                 | Runbook::ChangeMembership
+                | Runbook::Upgrade
+                | Runbook::RevealVersion
                 | Runbook::AddAgain
                 | Runbook::ChangeAddress
                 | Runbook::AddressConflict

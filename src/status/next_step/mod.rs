@@ -48,6 +48,7 @@ use super::observation::{
     Backend, Branches, LogRelation, Observations, Pace, ServerKey, ServerObservation,
 };
 use super::problem::{Problem, ProblemCause, Scope};
+use super::versions::ReportedVersion;
 use crate::host::{StartupStage, Supervisor};
 
 /// The condition for starting a sequencer. Another site whose blocks do not arrive cannot
@@ -285,6 +286,14 @@ fn actions_for(view: &ClusterView<'_>, status: &ClusterStatus, problem: &Problem
         ProblemCause::NoLeader { .. } => Vec::from_iter(check_election(view)),
         ProblemCause::NotAMember | ProblemCause::MembershipMismatch => {
             vec![Action::FollowRunbook(Runbook::ChangeMembership)]
+        }
+        ProblemCause::UnexpectedVersion(mismatch) => {
+            let runbook = if matches!(mismatch.reported, ReportedVersion::Known(_)) {
+                Runbook::Upgrade
+            } else {
+                Runbook::RevealVersion
+            };
+            vec![Action::FollowRunbook(runbook)]
         }
         ProblemCause::ProxyDisabled => vec![Action::ExposeOpNode],
         ProblemCause::UnmanagedLeader => vec![Action::AskOtherOperator { servers }],

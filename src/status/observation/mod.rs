@@ -10,6 +10,8 @@ mod key;
 mod local;
 mod server;
 
+use std::collections::BTreeMap;
+
 pub(crate) use chain::{BlockRef, Branches, ChainObservation, ChainProgress, Pace};
 pub(crate) use foreign_cluster::{ForeignCluster, MisdirectedEntry};
 pub(crate) use key::ServerKey;
@@ -46,6 +48,17 @@ pub(crate) struct Observations {
     /// The membership that the user expects. The caller sets it after observing, because the
     /// observed ids can select one of the networks in a members file.
     pub expected_members: Option<Vec<Server>>,
+    /// The versions that the user expects. The caller sets them after observing too.
+    pub expected_versions: ExpectedVersions,
+}
+
+/// The versions that the servers must report. By default, nothing is expected.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct ExpectedVersions {
+    /// The version of every server that is not in `by_id`.
+    pub default: Option<String>,
+    /// The versions by Raft id, or by name in the members file.
+    pub by_id: BTreeMap<String, String>,
 }
 
 /// The place from which a cluster was observed.

@@ -5,6 +5,7 @@ use std::fmt;
 use super::{Problem, ProblemCause};
 use crate::host::Freeze;
 use crate::status::observation::{AnnouncedAddress, ServerKey, SharedOpNode};
+use crate::status::versions::ReportedVersion;
 use crate::text::one_line;
 
 impl fmt::Display for Problem {
@@ -288,6 +289,36 @@ impl fmt::Display for Problem {
             ProblemCause::ServerUnhealthy => write!(f, "{ids} {is} unhealthy"),
             ProblemCause::MembershipMismatch => {
                 write!(f, "the membership differs from the expected one for {ids}")
+            }
+            ProblemCause::UnexpectedVersion(mismatch) => {
+                let expected = one_line(&mismatch.expected);
+                match &mismatch.reported {
+                    ReportedVersion::Known(version) => {
+                        let reports = if self.servers.len() == 1 {
+                            "reports"
+                        } else {
+                            "report"
+                        };
+                        write!(
+                            f,
+                            "{ids} {reports} {} instead of {expected}",
+                            one_line(version)
+                        )
+                    }
+                    ReportedVersion::Hidden => write!(
+                        f,
+                        "the version of {ids} is not visible, and {expected} is expected"
+                    ),
+                    ReportedVersion::Ambiguous => write!(
+                        f,
+                        "the followers report different versions, and without --members it is not \
+                         known which of them must report {expected}"
+                    ),
+                    ReportedVersion::NoSuchServer => write!(
+                        f,
+                        "{ids} must report {expected}, but {is} not a server of this cluster"
+                    ),
+                }
             }
             ProblemCause::ProxyDisabled => write!(
                 f,

@@ -8,6 +8,7 @@ use std::net::IpAddr;
 pub(crate) use message::Age;
 
 use super::observation::{AddressConflict, ServerKey, ServerObservation, SharedOpNode};
+use super::versions::VersionMismatch;
 use crate::cluster::LoopbackAddress;
 use crate::host::Freeze;
 
@@ -199,6 +200,8 @@ pub(crate) enum ProblemCause {
     ServerUnhealthy,
     /// The running membership differs from the expected one in these servers.
     MembershipMismatch,
+    /// These servers are not seen to report the version that the user expects.
+    UnexpectedVersion(VersionMismatch),
     /// No op-node can be seen, because op-conductor does not forward requests.
     ProxyDisabled,
     /// The leader belongs to another operator, so its sequencer cannot be seen.
@@ -312,6 +315,7 @@ impl ProblemCause {
             ProblemCause::LeaderNotSequencing => "leader_not_sequencing",
             ProblemCause::ServerUnhealthy => "server_unhealthy",
             ProblemCause::MembershipMismatch => "membership_mismatch",
+            ProblemCause::UnexpectedVersion(_) => "unexpected_version",
             ProblemCause::ProxyDisabled => "proxy_disabled",
             ProblemCause::UnmanagedLeader => "unmanaged_leader",
             ProblemCause::Intermittent { .. } => "intermittent_problem",
@@ -324,6 +328,7 @@ impl ProblemCause {
     pub(crate) fn failover_impact(&self) -> FailoverImpact {
         match self {
             ProblemCause::MembershipMismatch
+            | ProblemCause::UnexpectedVersion(_)
             | ProblemCause::ProxyDisabled
             | ProblemCause::UnmanagedLeader
             | ProblemCause::CatchingUp { .. }
@@ -492,6 +497,7 @@ impl ProblemCause {
             | ProblemCause::LeaderNotSequencing
             | ProblemCause::ServerUnhealthy
             | ProblemCause::MembershipMismatch
+            | ProblemCause::UnexpectedVersion(_)
             | ProblemCause::ProxyDisabled
             | ProblemCause::UnmanagedLeader
             | ProblemCause::Intermittent { .. }
@@ -567,6 +573,7 @@ impl ProblemCause {
             | ProblemCause::OpNodeBehind { .. } => Scope::Server,
             ProblemCause::ServerUnhealthy
             | ProblemCause::MembershipMismatch
+            | ProblemCause::UnexpectedVersion(_)
             | ProblemCause::ProxyDisabled
             | ProblemCause::UnmanagedLeader
             | ProblemCause::Intermittent { .. }

@@ -1,5 +1,6 @@
 //! The `status` command, which shows the health of a running cluster.
 
+mod expected_versions;
 mod networks;
 mod repeat;
 
@@ -7,6 +8,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::anyhow;
+use expected_versions::VersionArgument;
 use repeat::RepeatedCheck;
 
 use super::running_cluster::{Format, Layout, RunningClusterCheck, read_expected_members};
@@ -30,6 +32,8 @@ Examples:
     op-conductor-init status --members config.toml --format prometheus
   Between two steps of a rollout:
     op-conductor-init status --members config.toml --wait 5m
+  After an upgrade of all servers:
+    op-conductor-init status --members config.toml --expect-version v0.9.9
 
 Without a URL, `status` queries the op-conductors of this host and the other
 members of their clusters. With one URL, it expects the other members on the
@@ -109,6 +113,11 @@ pub(crate) struct Options {
     #[arg(long, value_name = "FILE")]
     expect: Option<PathBuf>,
 
+    /// Fail unless every managed server, or only the server ID, reports exactly this version, such
+    /// as v0.9.9. With --wait, wait for that. Repeatable
+    #[arg(long, value_name = "[ID=]VERSION", value_parser = VersionArgument::parse, value_delimiter = ',')]
+    expect_version: Vec<VersionArgument>,
+
     /// Also show the Raft addresses and all problems
     #[arg(long)]
     verbose: bool,
@@ -135,9 +144,14 @@ impl Options {
             let error = anyhow!("--saved-blocks applies only to one network");
             return Err(Failure::new(error).hint("select a network with --network NAME"));
         }
+        let check = self.single_check(layout)?;
+        if layout == Layout::Overview && !check.expected_versions.by_id.is_empty() {
+            let error = anyhow!("--expect-version with a server id applies only to one network");
+            return Err(Failure::new(error).hint("select a network with --network NAME"));
+        }
         let check = RepeatedCheck {
             targets,
-            check: self.single_check(layout)?,
+            check,
             timeouts: self.timeout.map_or_else(
                 StatusTimeouts::default,
                 StatusTimeouts::from_request_timeout,
@@ -185,6 +199,7 @@ impl Options {
                 self.expect.as_deref(),
                 self.cluster.selector.network.as_deref(),
             )?,
+            expected_versions: expected_versions::combine(&self.expect_version)?,
             saved_blocks: self.saved_blocks.as_deref(),
             format: self.format,
             layout,

@@ -20,6 +20,7 @@ use crate::cli::repair::VerifyCommand;
 use crate::payload::Release;
 use crate::report::Severity;
 use crate::report::explain::Explanation;
+use crate::status::observation::ExpectedVersions;
 use crate::verify::User;
 
 /// The flags that select the checks and the reports.
@@ -125,6 +126,7 @@ impl CheckOptions {
             return Err(requires_state_files(flag));
         }
         Ok(RunningClusterCheck {
+            expected_versions: ExpectedVersions::default(),
             expected: read_expected_members(self.expect.as_deref(), self.network.as_deref())?,
             saved_blocks: None,
             format,

@@ -6,6 +6,7 @@ use super::ClusterReport;
 use super::durability::durability_gauges;
 use crate::cli::render::prometheus::Gauge;
 use crate::status::cluster_status::{ClassifiedServer, ClusterStatus, RaftRole, State};
+use crate::status::versions::ReportedVersion;
 
 /// Renders all gauges. `now` is the time of the check.
 pub(crate) fn render_gauges(reports: &[ClusterReport], now: Timestamp) -> String {
@@ -53,6 +54,7 @@ pub(crate) fn render_gauges(reports: &[ClusterReport], now: Timestamp) -> String
             "Whether the server is known to be the Raft leader.",
             |server| Some(server.role == RaftRole::Leader),
         ),
+        version_gauge(reports),
         info_gauge(reports),
         problem_gauge(reports),
         not_checked_gauge(reports),
@@ -111,6 +113,31 @@ fn server_gauge(
                 gauge.set(
                     &[("cluster", cluster), ("server", &server.id)],
                     u8::from(value),
+                );
+            }
+        }
+    }
+    gauge
+}
+
+fn version_gauge(reports: &[ClusterReport]) -> Gauge {
+    let mut gauge = Gauge::new(
+        "server_version_info",
+        "Always 1. The label version is the version that the server's op-conductor reports.",
+    );
+    for report in reports {
+        let Some(observations) = report.observations() else {
+            continue;
+        };
+        for server in &observations.servers {
+            if let ReportedVersion::Known(version) = ReportedVersion::of(server, observations) {
+                gauge.set(
+                    &[
+                        ("cluster", &report.name),
+                        ("server", &server.id),
+                        ("version", &version),
+                    ],
+                    1,
                 );
             }
         }

@@ -1,16 +1,14 @@
 //! Asks the op-conductors for their versions.
 //!
 //! This is a request of its own, after the last sample. A gateway may refuse an entire batch because
-//! of one method, and a missing version must never change the verdict.
+//! of one method, and a missing version must not hide the other responses.
 
 use super::Sampler;
 use crate::host::threads::map_concurrently;
 use crate::rpc::Query;
-use crate::status::observation::{Identity, Observations, ServerObservation};
+use crate::status::observation::{Identity, NoResponse, Observations, ServerObservation};
+use crate::status::versions::MAX_VERSION_LEN;
 use crate::text::truncate_with_ellipsis;
-
-/// The most characters that are kept of a version.
-const MAX_VERSION_LEN: usize = 40;
 
 impl Sampler<'_> {
     /// Adds the version of each op-conductor that reports one.
@@ -26,7 +24,14 @@ impl Sampler<'_> {
             return None;
         }
         let contact = self.contact(server)?;
-        let response = self.query(contact, contact.conductor.as_ref()?, &[Query::HealthStatus]);
+        let address = contact.conductor.as_ref()?;
+        let mut response = self.query(contact, address, &[Query::HealthStatus]);
+        // A rollout can depend on the version, so one lost request must not hide it. A timeout has
+        // already left time for retransmissions.
+        if matches!(&response, Err(reason) if reason.may_be_lost_request() && *reason != NoResponse::Timeout)
+        {
+            response = self.query(contact, address, &[Query::HealthStatus]);
+        }
         let version: String = response.ok()?.result(Query::HealthStatus)?;
         let version = version.trim();
         (!version.is_empty()).then(|| truncate_with_ellipsis(version, MAX_VERSION_LEN))

@@ -361,6 +361,15 @@ pub(super) fn follow_runbook(runbook: Runbook) -> RenderedStep {
             "If the membership is wrong, follow the steps of `explain \"Add a server\"` or \
              `explain \"Remove a server\"`"
         }
+        Runbook::Upgrade => {
+            "Check that the expected release is installed there, and restart one drained server at \
+             a time, as in `explain guides/upgrade`. A build from source can report v0.0.1, whichever \
+             release it is"
+        }
+        Runbook::RevealVersion => {
+            "Check the ids in --expect-version, and name the cluster with --members. If a gateway \
+             blocks the method health_status, allow that method, or omit --expect-version"
+        }
         Runbook::AddAgain => {
             "Wait a minute, because the membership may still be on its way. If the problem remains, \
              run `member remove` and then `member add` for that server"
