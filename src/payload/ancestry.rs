@@ -139,6 +139,27 @@ impl Ancestry {
         }
     }
 
+    /// Like [`Self::relation`], but if the known links do not tell and `block` is the lower one, asks
+    /// `hash_at` for the hash at its height on the branch of `other`.
+    pub(crate) fn relation_with_lookup(
+        &self,
+        block: impl Into<BlockRef>,
+        other: impl Into<BlockRef>,
+        hash_at: impl FnOnce(u64) -> Option<Hash>,
+    ) -> Relation {
+        let block = block.into();
+        let other = other.into();
+        let relation = self.relation(block, other);
+        if relation != Relation::Unknown || block.number >= other.number {
+            return relation;
+        }
+        match hash_at(block.number) {
+            Some(hash) if hash == block.hash => Relation::Ancestor,
+            Some(_) => Relation::Diverged,
+            None => Relation::Unknown,
+        }
+    }
+
     /// Returns whether the higher block, or one of its ancestors above the lower block, is earlier
     /// than the lower block.
     pub(super) fn are_of_different_chains(&self, block: BlockRef, other: BlockRef) -> bool {

@@ -220,6 +220,8 @@ pub(crate) struct OutputAtBlock {
 pub(crate) struct RollupConfig {
     block_time: Option<u64>,
     genesis: Option<Genesis>,
+    #[serde(default, rename = "l2_chain_id", deserialize_with = "ignore_invalid")]
+    pub(crate) chain_id: Option<u64>,
 }
 
 #[derive(Debug, Clone, Copy, Deserialize)]

@@ -7,6 +7,8 @@
 //! at most one next step. Both health and the precondition of a step must be proven by the
 //! observations.
 //!
+//! A [`summary::WatchSummary`] condenses all samples and checks of `status --watch`.
+//!
 //! To find out why a step is printed, read [`mod@classify`] for the problems and their order, and
 //! then [`next_step`]. The step's words and command are in `cli::render::cluster_status::steps`.
 
@@ -18,6 +20,7 @@ pub(crate) mod next_step;
 pub(crate) mod observation;
 pub(crate) mod observe;
 pub(crate) mod problem;
+pub(crate) mod summary;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod timeline;

@@ -34,6 +34,7 @@ pub(crate) mod schema;
 pub(crate) mod simulated_cluster;
 pub(crate) mod state;
 pub(crate) mod strace;
+pub(crate) mod watch_summary;
 
 pub(crate) use bolt_corruption::repair_meta_checksum;
 pub(crate) use concurrent::for_each_concurrently;

@@ -191,7 +191,7 @@ impl RunningClusterCheck<'_> {
         Ok(())
     }
 
-    fn render_text(&self, reports: &[ClusterReport]) -> String {
+    pub(super) fn render_text(&self, reports: &[ClusterReport]) -> String {
         match self.layout {
             Layout::Details => cluster_status::render_text(reports, self.verbosity),
             Layout::Overview => cluster_status::render_overview(reports, self.verbosity),

@@ -117,7 +117,7 @@ fn is_sequencer_external(view: &ClusterView<'_>) -> bool {
 /// leader is seen to have failed. Without a leader, the silent voters must be unable to produce
 /// blocks unseen. In all other cases, block production is unknown, even if the chain is really
 /// halted.
-fn is_halt_proven(view: &ClusterView<'_>) -> bool {
+pub(super) fn is_halt_proven(view: &ClusterView<'_>) -> bool {
     if let Some(leader) = view.leader {
         return leader.op_node.status().is_some()
             || leader.has_failed_backend()

@@ -19,6 +19,7 @@ pub(crate) struct ChainObservation {
     pub last_common_block: Option<u64>,
     pub pace: Pace,
     pub genesis_hash: Option<Hash>,
+    pub chain_id: Option<u64>,
 }
 
 impl ChainObservation {

@@ -1,7 +1,7 @@
 //! The responses of one server's op-conductor, op-node and execution client.
 
 use std::net::{IpAddr, SocketAddr};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::chain::BlockRef;
 use super::key::ServerKey;
@@ -498,6 +498,8 @@ pub(crate) struct OpNodeObservation {
     pub program: NodeProgram,
     /// The APIs that the op-node itself reports as missing.
     pub missing_apis: Vec<NodeApi>,
+    /// The time just before the query was sent.
+    pub requested_at: Option<Instant>,
     /// The duration of the query. The head may be that much older or newer than the other heads.
     pub response_time: Duration,
     /// Whether a second query has shown that slow responses do not explain this op-node's lag.

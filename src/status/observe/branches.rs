@@ -56,6 +56,14 @@ pub(super) fn compare_branches(
     debug_assert!(to_main.next().is_none());
 }
 
+/// Returns the head of the chain: the highest one or, in a fork, that of the main branch.
+pub(super) fn chain_head(observations: &Observations) -> Option<BlockRef> {
+    if observations.chain.branches == Branches::Diverged {
+        return Some(main_tip(observations)?.head);
+    }
+    Some(observations.highest_op_node()?.unsafe_head)
+}
+
 /// Returns the number of the last block that all branches share with the main one.
 pub(super) fn find_last_common_block(
     observations: &Observations,
@@ -125,24 +133,14 @@ fn compare_all(
     block_hash: &(impl Fn(&ServerObservation, u64) -> Option<Hash> + Sync),
 ) -> Vec<Branches> {
     let results = map_concurrently(tips, |tip| {
-        let mut relation = ancestry.relation(tip.head, other.head);
         let [lower, higher] = if tip.head.number < other.head.number {
             [*tip, other]
         } else {
             [other, *tip]
         };
-        if relation == Relation::Unknown
-            && let Some(hash) = block_hash(higher.server, lower.head.number)
-        {
-            relation = ancestry.relation(
-                lower.head,
-                BlockRef {
-                    hash,
-                    parent_hash: None,
-                    ..lower.head
-                },
-            );
-        }
+        let relation = ancestry.relation_with_lookup(lower.head, higher.head, |number| {
+            block_hash(higher.server, number)
+        });
         match relation {
             Relation::Same | Relation::Ancestor | Relation::Descendant => Branches::Same,
             Relation::Diverged => Branches::Diverged,

@@ -15,6 +15,7 @@ mod local_server;
 mod network;
 mod op_node_urls;
 mod raft_log;
+mod recorder;
 mod refusal;
 mod rehearsal;
 mod remote;
@@ -39,6 +40,7 @@ pub(crate) use durability::{
 };
 pub(crate) use local_host::{LocalCluster, NotObserved, observe_leader, observe_local};
 pub(crate) use local_server::run_beside;
+pub(crate) use recorder::{RecordedWatch, Recorder, Recording};
 pub(crate) use refusal::{CONTROL_QUERIES, RefusalTest};
 pub(crate) use rehearsal::Rehearsal;
 pub(crate) use remote::is_of_other_cluster;
@@ -47,7 +49,7 @@ pub(crate) use state_probe::run_state_probe;
 pub(crate) use survey::SurveyedServer;
 pub(crate) use survey::{ClusterAccess, Producer, Survey, survey_cluster};
 pub(crate) use target::{NamedCluster, RpcTarget, RpcTargetError};
-pub(crate) use watch::{CheckRequest, DEADLINE_SAMPLE_INTERVAL};
+pub(crate) use watch::{CheckRequest, DEADLINE_SAMPLE_INTERVAL, HEALTHY_SAMPLE_INTERVAL};
 
 /// How long the observer waits.
 ///

@@ -3,6 +3,7 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use super::recorder::Recording;
 use super::sampler::Sampler;
 use crate::status::observation::{
     BlockRef, ChainProgress, Observations, PortState, ServerObservation,
@@ -14,7 +15,7 @@ use crate::status::timeline::{Awaited, Decision, Goal, Sample, Timeline};
 pub(super) const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 /// The pause between two samples of a cluster that only has to stay healthy. It is less than the
 /// shortest interval of a health check, so that no failed one is missed.
-const HEALTHY_SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
+pub(crate) const HEALTHY_SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 /// The pause between two samples before a deadline. The caller may have to send a call then, so the
 /// samples must not use up a gateway's rate limit.
 pub(crate) const DEADLINE_SAMPLE_INTERVAL: Duration = Duration::from_millis(750);
@@ -34,6 +35,8 @@ pub(crate) struct CheckRequest<'a> {
     pub expects_problems: bool,
     /// Whether the op-conductors are asked for their versions at the end.
     pub reads_versions: bool,
+    /// The summary of `status --watch`, which gets every sample.
+    pub recording: Option<Recording<'a>>,
     /// This is called after each sample but the last.
     pub on_progress: &'a (dyn Fn(&Awaited) + Sync),
 }
@@ -47,6 +50,7 @@ impl Default for CheckRequest<'_> {
             deadline: None,
             expects_problems: false,
             reads_versions: true,
+            recording: None,
             on_progress: &|_| {},
         }
     }
@@ -59,10 +63,16 @@ pub(super) fn watch_status(
     mut sample: Sample,
     request: CheckRequest<'_>,
 ) -> Observations {
+    if let Some(recording) = request.recording {
+        sample = record_until_check(sampler, sample, recording);
+    }
     let mut timeline = Timeline::new(request.goal, sampler.timeouts().failover);
     let mut earlier_log_heads = log_heads(&sample.observations);
     let mut is_repeating_diagnosis = false;
     let mut observations = loop {
+        if let Some(recording) = request.recording {
+            recording.add_sample(sampler, &sample.observations);
+        }
         if request.deadline.is_none() {
             sampler.probe_clients(&mut sample.observations);
         }
@@ -94,6 +104,11 @@ pub(super) fn watch_status(
                 break observations;
             }
             Decision::SampleAgain(awaited) => {
+                if let (Some(recording), Awaited::Confirmation(problem)) =
+                    (request.recording, &awaited)
+                {
+                    recording.add_suspicion(&observations, problem);
+                }
                 (request.on_progress)(&awaited);
                 if matches!(awaited, Awaited::HealthyPeriod(_)) {
                     pause = HEALTHY_SAMPLE_INTERVAL;
@@ -114,6 +129,23 @@ pub(super) fn watch_status(
         sampler.read_versions(&mut observations);
     }
     observations
+}
+
+/// Fills the time between two checks of a watch with samples that are only recorded. Returns the
+/// first sample of the next check.
+fn record_until_check(
+    sampler: &mut Sampler<'_>,
+    mut sample: Sample,
+    recording: Recording<'_>,
+) -> Sample {
+    let started = Instant::now();
+    while started.elapsed() < recording.lead_time {
+        recording.add_sample(sampler, &sample.observations);
+        sleep(HEALTHY_SAMPLE_INTERVAL);
+        sampler.restart_clock();
+        sample = sampler.sample();
+    }
+    sample
 }
 
 /// Returns the last block in the Raft log of each local server.

@@ -40,7 +40,8 @@ use history::{LostRequests, ProblemHistory};
 use leader_changes::{LeaderTracker, named_leaders};
 use log_growth::LogTracker;
 use pace::PaceTracker;
-use progress::{DEFAULT_BLOCK_TIME, ProgressTracker};
+pub(super) use progress::DEFAULT_BLOCK_TIME;
+use progress::ProgressTracker;
 
 use super::classify::classify;
 use super::cluster_status::{BlockProduction, ClusterStatus};

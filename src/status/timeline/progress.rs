@@ -10,7 +10,7 @@ use std::time::Duration;
 use crate::status::observation::{ChainProgress, OpNodeObservation, ServerKey};
 
 /// The longest block time of any chain, which applies if no op-node reports one.
-pub(super) const DEFAULT_BLOCK_TIME: Duration = Duration::from_secs(12);
+pub(crate) const DEFAULT_BLOCK_TIME: Duration = Duration::from_secs(12);
 /// The delay that is tolerated for a block, which covers gossip and the one-second resolution of
 /// HTTP's `Date` header.
 const TOLERANCE: Duration = Duration::from_secs(1);

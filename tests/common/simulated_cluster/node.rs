@@ -454,6 +454,7 @@ impl World {
             "optimism_syncStatus" => self.sync_status(server),
             "optimism_rollupConfig" => json!({
                 "genesis": {"l2": {"hash": Block::initial(0).hash(), "number": 0}},
+                "l2_chain_id": 901,
                 // The field is in seconds, also on a chain with several blocks in a second.
                 "block_time": self.block_time_ms.div_ceil(1000),
             }),

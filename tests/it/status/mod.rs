@@ -15,6 +15,7 @@ mod states;
 mod takeover;
 mod test_cluster;
 mod versions;
+mod watch_summary;
 
 use std::path::Path;
 

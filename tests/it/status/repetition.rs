@@ -104,8 +104,8 @@ fn watch_repeats_json_until_its_reader_is_gone() {
 fn watch_prints_text_only_when_something_changes() {
     let servers = TestCluster::start();
     let (mut child, lines) = watch(&[&servers.conductor_urls[0], "--timeout=1m"]);
-    // Each check of a healthy cluster asks the leader for its head once.
-    let is_check = |(_, method): &&(_, String)| method == "optimism_syncStatus";
+    // Each check ends by asking the leader for its version.
+    let is_check = |(id, method): &&(_, String)| *id == "n1" && method == "health_status";
     while servers.calls().iter().filter(is_check).count() < 3 {
         thread::sleep(Duration::from_millis(10));
     }

@@ -3,6 +3,7 @@
 mod expected_versions;
 mod networks;
 mod repeat;
+mod watch_output;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -32,6 +33,8 @@ Examples:
     op-conductor-init status --members config.toml --format prometheus
   Between two steps of a rollout:
     op-conductor-init status --members config.toml --wait 5m
+  During an upgrade, to record that the chain was unharmed (end with Ctrl-C):
+    op-conductor-init status --members config.toml --watch --html rollout.html
   After an upgrade of all servers:
     op-conductor-init status --members config.toml --expect-version v0.9.9
 
@@ -95,7 +98,8 @@ pub(crate) struct Options {
     allow_standby: bool,
 
     /// Repeat the check until interrupted. Text is printed when something changes, and the other
-    /// formats after every check
+    /// formats after every check. A summary at the end has the versions, the leaders, the longest
+    /// time without a new block, and whether a block was replaced
     #[arg(long, conflicts_with = "wait")]
     watch: bool,
 
@@ -126,7 +130,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "FILE", value_parser = report_path_in_existing_dir())]
     junit: Option<PathBuf>,
 
-    /// Also write the result to this file, as HTML
+    /// Also write the result to this file, as HTML. With --watch, write the summary
     #[arg(long, value_name = "FILE", value_parser = report_path_in_existing_dir())]
     html: Option<PathBuf>,
 }

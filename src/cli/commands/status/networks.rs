@@ -5,7 +5,7 @@ use crate::cli::commands::running_cluster::{RunningClusterCheck, worst_first};
 use crate::cli::render::cluster_status::ClusterReport;
 use crate::host::Processes;
 use crate::host::threads::map_concurrently;
-use crate::status::observe::{CheckRequest, StatusTimeouts};
+use crate::status::observe::{CheckRequest, Recording, StatusTimeouts};
 use crate::status::timeline::{Awaited, Goal};
 
 /// The number of networks that are checked at the same time. Each takes up to two threads and two
@@ -21,6 +21,7 @@ pub(super) fn query_networks(
     networks: &[NetworkTargets],
     timeouts: StatusTimeouts,
     goal: Goal,
+    recording: Option<Recording<'_>>,
     on_progress: &(dyn Fn(&str, &Awaited) + Sync),
 ) -> Vec<ClusterReport> {
     let processes = Processes::for_discovery();
@@ -36,6 +37,10 @@ pub(super) fn query_networks(
             };
             let request = CheckRequest {
                 goal,
+                recording: recording.map(|recording| Recording {
+                    name: Some(&network.name),
+                    ..recording
+                }),
                 on_progress: &|awaited| on_progress(&network.name, awaited),
                 ..CheckRequest::default()
             };

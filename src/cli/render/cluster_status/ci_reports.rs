@@ -2,9 +2,11 @@
 
 use std::path::Path;
 
+use jiff::Timestamp;
 use quick_junit::TestSuite;
 
 use super::ClusterReport;
+use super::facts::{Fact, facts_as_html, format_date};
 use super::text::{render_text, state_word};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::output::print_workflow_commands;
@@ -35,7 +37,7 @@ pub(crate) fn write_junit(
     junit::write(file, suite)
 }
 
-/// Writes `text` as an HTML report.
+/// Writes `text` as an HTML report, below the date and each cluster's chain and head.
 pub(crate) fn write_html(
     file: &Path,
     reports: &[ClusterReport],
@@ -45,11 +47,22 @@ pub(crate) fn write_html(
     let title = reports
         .first()
         .map_or(result_word(verdict), |report| state_word(report.state()));
-    write_report(
-        "--html",
-        file,
-        &html::text_page("status", verdict, title, text),
-    )
+    let mut facts = vec![Fact::new("Date", [format_date(Timestamp::now())])];
+    for report in reports {
+        let chain = report.observations().map(|observations| observations.chain);
+        let head = report.status().and_then(|status| status.head);
+        facts.push(Fact::for_chain(&report.name, &chain.unwrap_or_default()));
+        facts.push(Fact::for_block(
+            "Unsafe head",
+            head.map(|head| (head.number, head.hash)),
+        ));
+    }
+    let body = format!(
+        "{}</header>\n<main>\n{}\n",
+        facts_as_html(&facts),
+        html::preformatted(text)
+    );
+    write_report("--html", file, &html::page("status", verdict, title, &body))
 }
 
 /// Prints `text` as an annotation for GitHub Actions, and appends it to the summary of the job.

@@ -4,11 +4,13 @@ mod absent_server;
 mod ci_reports;
 mod commands;
 mod durability;
+mod facts;
 mod json;
 mod overview;
 mod progress;
 mod prometheus;
 mod steps;
+mod summary;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -23,6 +25,7 @@ pub(crate) use json::to_json;
 pub(crate) use overview::render_overview;
 pub(crate) use progress::{Situation, describe_awaited, describe_failed_check};
 pub(crate) use prometheus::render_gauges;
+pub(crate) use summary::{render_summary, render_summary_page};
 pub(crate) use text::{render_one_line, render_text, render_text_without_steps};
 pub(crate) use voting::describe_voting_mismatches;
 

@@ -183,6 +183,13 @@ pub(crate) fn notice_paragraph(message: &str) {
     }
 }
 
+/// Prints a rendered text of several lines to stderr after an empty line, unless the run is quiet.
+pub(crate) fn notice_lines(text: &str) {
+    if !is_quiet() {
+        print_error(format_args!("\n{}", text.trim_end()));
+    }
+}
+
 /// Prints an error that is otherwise a part of the result, which a quiet run does not print.
 pub(crate) fn error_if_quiet(message: impl Display) {
     if is_quiet() {

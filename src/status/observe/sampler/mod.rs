@@ -115,6 +115,11 @@ impl<'a> Sampler<'a> {
         self.started.elapsed()
     }
 
+    /// Lets the times of further samples count from now.
+    pub(super) fn restart_clock(&mut self) {
+        self.started = Instant::now();
+    }
+
     pub(super) fn timeouts(&self) -> StatusTimeouts {
         self.timeouts
     }
@@ -269,7 +274,7 @@ impl<'a> Sampler<'a> {
             || Some(self.timed_poll(contact, proxy_address?, &LEADER_PROXY_QUERIES)),
         );
         let proxied = match (&proxied, response) {
-            (Some((Ok(batch), _)), Ok(earlier)) if names_other_leader(batch, earlier) => None,
+            (Some((Ok(batch), ..)), Ok(earlier)) if names_other_leader(batch, earlier) => None,
             _ => proxied,
         };
         self.check_raft_address(contact, &mut server);
@@ -284,7 +289,7 @@ impl<'a> Sampler<'a> {
             direct_config: None,
             proxied_config: None,
         };
-        if let Ok(Some((response, response_time))) = direct {
+        if let Ok(Some((response, requested_at, response_time))) = direct {
             sample.direct_config = response
                 .as_ref()
                 .ok()
@@ -300,6 +305,7 @@ impl<'a> Sampler<'a> {
             }
             sample.server.op_node = match decoded {
                 Ok(op_node) => Backend::Responding(OpNodeObservation {
+                    requested_at: Some(requested_at),
                     response_time,
                     ..op_node
                 }),
@@ -309,9 +315,10 @@ impl<'a> Sampler<'a> {
                 }
             };
         }
-        if let Some((response, response_time)) = proxied {
+        if let Some((response, requested_at, response_time)) = proxied {
             let mut backends = decode_proxied(&response);
             if let Backend::Responding(op_node) = &mut backends.op_node {
+                op_node.requested_at = Some(requested_at);
                 op_node.response_time = response_time;
             }
             sample.proxied = Some(backends);
@@ -536,6 +543,7 @@ impl<'a> Sampler<'a> {
         }
         observations.chain.block_time = self.rollup_config.block_time();
         observations.chain.genesis_hash = self.rollup_config.genesis_hash();
+        observations.chain.chain_id = self.rollup_config.chain_id;
         compare_branches(observations, &self.ancestry, |server, number| {
             self.query_block_hash(server, number)
         });

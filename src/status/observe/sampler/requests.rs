@@ -63,15 +63,19 @@ impl Sampler<'_> {
             .ok_or(NoResponse::Timeout)?
     }
 
-    /// Returns the response together with the time that it took.
+    /// Returns the response together with the time at which the request began, and its duration.
     pub(super) fn timed_poll(
         &self,
         contact: &Contact,
         address: &RpcAddress,
         queries: &'static [Query],
-    ) -> (Result<BatchResponse, NoResponse>, Duration) {
+    ) -> (Result<BatchResponse, NoResponse>, Instant, Duration) {
         let started = Instant::now();
-        (self.poll(contact, address, queries), started.elapsed())
+        (
+            self.poll(contact, address, queries),
+            started,
+            started.elapsed(),
+        )
     }
 
     pub(super) fn poll_raft_port(&self, endpoints: Vec<SocketAddr>) -> PortState {
