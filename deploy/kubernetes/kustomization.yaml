@@ -21,7 +21,7 @@ labels:
   - pairs: { app.kubernetes.io/part-of: op-conductor }
 images:
   - { name: op-conductor-init, newTag: local }
-  - { name: op-conductor, newName: us-docker.pkg.dev/oplabs-tools-artifacts/images/op-conductor, newTag: v0.9.4 }
+  - { name: op-conductor, newName: us-docker.pkg.dev/oplabs-tools-artifacts/images/op-conductor, newTag: v0.9.4 } # Choose a release.
   # This image must be linked statically, because the replay container runs a copy of its program.
   - { name: busybox, newTag: 1.37.0-musl }
   - { name: kubectl, newName: registry.k8s.io/kubectl, newTag: v1.34.1 }

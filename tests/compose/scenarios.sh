@@ -11,6 +11,7 @@ SCENARIOS=(
     rpc_script_reports_failures_by_its_exit_status
     leadership_moves_to_a_standby
     runbook_kills_only_op_conductor_and_starts_it_again
+    pinned_image_is_the_running_one
     rolling_restart_recreates_every_server
     rolling_restart_stops_before_it_loses_the_quorum
     cluster_continues_after_all_servers_were_removed
@@ -171,6 +172,12 @@ rolling_restart_recreates_every_server() {
     expect_equal 3 "$(grep -c '^HEALTHY' <<<"$output")"
     expect_equal 3 "$(docker compose ps --quiet "${SERVERS[@]}" | grep -cvxF "$old_containers")"
     expect_chain_continues "$blocks"
+}
+
+pinned_image_is_the_running_one() {
+    sed -i '/^OP_CONDUCTOR_IMAGE=/d' .env
+    follow_guide "Take over new files" 1
+    expect_equal "$IMAGE_PREFIX-conductor" "$(docker compose config --format json | jq -r '.services["sequencer-1"].image')"
 }
 
 rolling_restart_stops_before_it_loses_the_quorum() {

@@ -105,6 +105,8 @@ def require_single_sequencer() -> None:
     guide.run("Delete the cluster")
     chain.start_single_sequencer()
     shutil.copy(chain.ROLLUP_CONFIG, paths.WORKSTATION)
+    try_manifests(exit_status=1)
+    edit_manifest("kustomization.yaml", " # Choose a release.", "")
 
 
 def require_cluster() -> None:

@@ -96,11 +96,23 @@ def migrate() -> None:
     print(f"  longest gap between blocks during the migration: {monitor.longest_seconds:.1f} s")
 
     roll_out(guide.take_commands(ROLLOUT, ""))
+    check_running_release()
     for pod in PODS:
         expect(placement.RULES_LABEL in get_pod(pod)["metadata"]["labels"], f"{pod} keeps the placement rules")
     monitoring.wait_until_protected()
     expect(not any(rpc(pod, PORT, "conductor_paused") for pod in PODS), "no restarted op-conductor is paused")
     chain.expect_blocks_kept(blocks)
+
+
+def check_running_release() -> None:
+    """The check before new manifests are applied passes only if they name the running image."""
+    section = "Take over new manifests"
+    tag = "newTag: " + images.kustomized_image("op-conductor").split(":")[1]
+    deployment.edit_manifest("kustomization.yaml", tag, "newTag: other")
+    guide.run(section, exit_status=1)
+    deployment.edit_manifest("kustomization.yaml", "newTag: other", tag)
+    guide.run(section)
+    deployment.REUSE_MARKER.touch()
 
 
 def roll_out(commands: str) -> None:
