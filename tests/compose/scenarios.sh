@@ -165,10 +165,18 @@ runbook_kills_only_op_conductor_and_starts_it_again() {
 }
 
 rolling_restart_recreates_every_server() {
-    local blocks old_containers output
+    local blocks old_containers output watch watch_container
     blocks=$(latest_blocks)
     old_containers=$(docker compose ps --quiet "${SERVERS[@]}")
+    follow_guide "Restart or upgrade the servers" 2 >"$SCRATCH/watch" &
+    watch=$!
+    wait_until grep -q '^HEALTHY' "$SCRATCH/watch"
+    watch_container=$(docker ps --quiet --filter "label=com.docker.compose.project=$PROJECT" --filter label=com.docker.compose.service=op-conductor-init)
     output=$(follow_guide "Restart or upgrade the servers" 1)
+    docker kill --signal INT "$watch_container"
+    wait "$watch" || true
+    expect_contains "Replaced blocks: none seen" "$(cat "$SCRATCH/watch")"
+    expect_contains "none seen" "$(cat work/rollout.html)"
     expect_equal 3 "$(grep -c '^HEALTHY' <<<"$output")"
     expect_equal 3 "$(docker compose ps --quiet "${SERVERS[@]}" | grep -cvxF "$old_containers")"
     expect_chain_continues "$blocks"

@@ -97,6 +97,7 @@ def migrate() -> None:
 
     roll_out(guide.take_commands(ROLLOUT, ""))
     check_running_release()
+    download_upgrade_files()
     for pod in PODS:
         expect(placement.RULES_LABEL in get_pod(pod)["metadata"]["labels"], f"{pod} keeps the placement rules")
     monitoring.wait_until_protected()
@@ -113,6 +114,15 @@ def check_running_release() -> None:
     deployment.edit_manifest("kustomization.yaml", "newTag: other", tag)
     guide.run(section)
     deployment.REUSE_MARKER.touch()
+
+
+def download_upgrade_files() -> None:
+    """The backup for `gate` reaches the workstation, and so does the summary of an interrupted watch."""
+    guide.run("Download a backup")
+    guide.run_commands(f"{paths.PROGRAM} backups verify backup.tar.zst", 0, {})
+    watch = guide.take_commands("Record the rollout", "")
+    guide.run_commands(f"timeout --signal=INT 90 {watch}", 124, {})
+    expect("--watch: OK</h1>" in (paths.WORKSTATION / "rollout.html").read_text(), "the summary is OK")
 
 
 def roll_out(commands: str) -> None:

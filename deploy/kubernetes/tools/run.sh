@@ -7,7 +7,7 @@ readonly USAGE="Usage: run.sh [OPTION]... SUBCOMMAND [ARGUMENT]...
   --claim NAME     Mount this PersistentVolumeClaim at /data, read-only
   --writable       Mount the claim with write access
   --upload FILE    Copy this local file into the working directory of the pod. Repeatable
-  --download NAME  If the subcommand succeeds, copy this file from there to the current directory
+  --download NAME  If the subcommand succeeds, or Ctrl-C ends its --watch, copy this file from there to the current directory
   --try-images     First run the other images of the StatefulSet. The subcommand is then optional
 
 The pod uses the image and the user of the init container 'state' in the StatefulSet \$STATEFULSET (default: op-conductor).
@@ -194,6 +194,10 @@ choose_volume
 create_pod
 if has_transfers; then
     upload_files
+fi
+# A watch never ends by itself, and rewrites its report after every check.
+if [ -n "$download" ] && [[ " $* " == *" --watch "* ]]; then
+    trap 'download_file && exit 130' INT
 fi
 follow_log
 if [ -n "$download" ] && [ "$exit_status" -eq 0 ]; then

@@ -19,6 +19,7 @@ mod running_repair;
 mod server_faults;
 mod transfers;
 mod two_clusters;
+mod upgrade_guide;
 mod watcher;
 
 use self::cluster::LocalCluster;

@@ -382,6 +382,17 @@ impl Devnet {
 
     /// Starts a program on `host`. If the program is already running there, it is stopped first.
     pub(crate) fn start_program(&mut self, host: &str, program: &str, flags: &[String]) {
+        self.start_program_at(host, program, &program_path(program), flags);
+    }
+
+    /// Like [`Self::start_program`], but runs the file at `path`.
+    pub(crate) fn start_program_at(
+        &mut self,
+        host: &str,
+        program: &str,
+        path: &Path,
+        flags: &[String],
+    ) {
         self.stop_program(host, program);
         let log = File::options()
             .create(true)
@@ -389,7 +400,7 @@ impl Devnet {
             .open(self.log_path(host, program))
             .unwrap();
         let child = self
-            .command_on(host, program_path(program))
+            .command_on(host, path)
             .args(flags)
             .env_clear()
             // Make op-conductor take snapshots within seconds instead of hours.

@@ -23,7 +23,7 @@ mod all_mistakes;
 mod deployment;
 mod operator;
 mod services;
-mod settings;
+pub(crate) mod settings;
 
 use self::deployment::Deployment;
 use self::operator::Failure;

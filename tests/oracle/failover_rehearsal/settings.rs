@@ -4,7 +4,7 @@ use crate::devnet::hosts::host_name;
 use crate::devnet::{Devnet, set_flag, split_flags};
 
 /// The command line of a program.
-pub(super) struct Flags(pub(super) Vec<String>);
+pub(crate) struct Flags(pub(crate) Vec<String>);
 
 impl Flags {
     /// Returns the value of a flag. Panics if the flag is missing.
@@ -31,9 +31,9 @@ impl Flags {
 }
 
 /// The settings of one server.
-pub(super) struct Settings {
-    pub(super) conductor: Flags,
-    pub(super) node: Flags,
+pub(crate) struct Settings {
+    pub(crate) conductor: Flags,
+    pub(crate) node: Flags,
     /// The server's address in the `--nodes` of `generate`.
     pub(super) generated_address: String,
     /// A shell script that runs on the host before op-node and op-conductor start. Its working
@@ -43,7 +43,7 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    pub(super) fn new(devnet: &Devnet, server: usize) -> Settings {
+    pub(crate) fn new(devnet: &Devnet, server: usize) -> Settings {
         let id = server_id(server);
         let name = host_name(server);
         let host = devnet.host(server);
@@ -83,6 +83,6 @@ impl Settings {
 }
 
 /// Returns the id that the guides use for the server with this zero-based index.
-pub(super) fn server_id(server: usize) -> String {
+pub(crate) fn server_id(server: usize) -> String {
     format!("sequencer-{}", server + 1)
 }
