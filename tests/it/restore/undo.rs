@@ -406,7 +406,7 @@ fn later_file_times_do_not_prevent_an_undo() {
     let before = fixture.state();
     let kept = fixture.replace(
         "generate --output-dir state --nodes a:1,b:1,c:1 --server-ids a,b,c --initial-leader b \
-         --force",
+         --force --allow GUARD-004",
     );
     let later = SystemTime::now() + Duration::from_secs(3_600);
     File::open(fixture.path("state/b/raft-log.db"))
