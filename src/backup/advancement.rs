@@ -9,6 +9,7 @@
 //! a reset. These exceptions also keep the order from being transitive, so it cannot sort.
 
 use super::manifest::NodeInfo;
+use crate::raft::LogId;
 
 /// How far the state of a server has advanced.
 ///
@@ -19,8 +20,7 @@ pub(crate) struct Advancement {
     head_timestamp: Option<u64>,
     /// Whether the log ends in an unknown format, so that `head_number` is only a lower bound.
     pub(super) has_unknown_head: bool,
-    pub(super) last_term: u64,
-    last_index: Option<u64>,
+    pub(super) last: LogId,
 }
 
 impl Advancement {
@@ -30,8 +30,7 @@ impl Advancement {
             head_number: info.unsafe_head.as_ref().map(|head| head.number),
             head_timestamp,
             has_unknown_head: false,
-            last_term: info.last_term,
-            last_index: info.highest_index(),
+            last: info.last_log_id(),
         }
     }
 
@@ -56,14 +55,14 @@ impl Advancement {
     /// Returns whether this state has a later head than `other`, or an equal head and a later entry.
     pub(super) fn is_ahead_of(self, other: Advancement) -> bool {
         self.has_later_head_than(other)
-            || (!other.has_later_head_than(self) && self.log_end() > other.log_end())
+            || (!other.has_later_head_than(self) && self.last > other.last)
     }
 
     /// Returns whether this state has a later unsafe head than `other`. If either head is unknown,
     /// any later entry may be such a block.
     pub(super) fn has_later_head_than(self, other: Advancement) -> bool {
         if self.has_unknown_head || other.has_unknown_head {
-            return self.log_end() > other.log_end();
+            return self.last > other.last;
         }
         match (self.head_timestamp, other.head_timestamp) {
             (Some(own_time), Some(other_time)) if own_time != other_time => own_time > other_time,
@@ -73,11 +72,7 @@ impl Advancement {
 
     /// Returns a key that sorts the states of one chain, where a later block has a higher number.
     pub(super) fn height(self) -> impl Ord + Copy {
-        (self.head_number, self.log_end())
-    }
-
-    fn log_end(self) -> (u64, Option<u64>) {
-        (self.last_term, self.last_index)
+        (self.head_number, self.last)
     }
 }
 
@@ -99,12 +94,13 @@ pub(crate) fn most_advanced<T>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::raft::{Index, Term};
 
     fn state(number: u64, timestamp: Option<u64>, term: u64) -> Advancement {
         Advancement {
             head_number: Some(number),
             head_timestamp: timestamp,
-            last_term: term,
+            last: LogId::from((Index(1), Term(term))),
             ..Advancement::default()
         }
     }
@@ -113,7 +109,7 @@ mod tests {
     fn time_decides_before_the_number_and_the_number_before_the_log() {
         let unknown = Advancement {
             has_unknown_head: true,
-            last_term: 9,
+            last: LogId::from((Index(1), Term(9))),
             ..Advancement::default()
         };
         for (ahead, behind) in [

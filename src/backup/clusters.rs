@@ -146,7 +146,7 @@ impl<'a> Cluster<'a> {
         // The recovery that moves a cluster raises its term.
         !others.has_later_head_than(own)
             && self.most_advanced.head_hash() == other.most_advanced.head_hash()
-            && own.last_term > others.last_term
+            && own.last.term > others.last.term
     }
 }
 

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use super::{Change, Error, UsedState, WriteOptions};
 use crate::durable::Root;
 use crate::plan::Plan;
-use crate::raft::{Configuration, Index, Term};
+use crate::raft::{Configuration, LogId, Term};
 use crate::state::{CheckLevel, Node, StateDir, has_state};
 
 /// The index at which `generate` stores the unsafe head. A leader's first block has a higher index,
@@ -39,8 +39,7 @@ enum History {
 struct StoredServer<'a> {
     id: &'a str,
     history: History,
-    /// The term and the index of the last entry.
-    position: (Term, Index),
+    last_log_id: LogId,
     members: Option<Arc<Configuration>>,
 }
 
@@ -57,13 +56,12 @@ impl<'a> StoredServer<'a> {
         let mut server = StoredServer {
             id,
             history: History::Unknown,
-            position: Default::default(),
+            last_log_id: LogId::default(),
             members: None,
         };
         if matches!(has_state(&directory), Ok(false)) {
             server.history = History::Absent;
         } else if let Ok(node) = Node::load(&StateDir::new(&directory), CheckLevel::Content) {
-            let (index, term) = node.last();
             let is_unreadable_but_unused = node.known_log().is_none()
                 && !node
                     .may_have_run(generated_terms.get_or_init(|| read_generated_terms(plan, root)));
@@ -72,7 +70,7 @@ impl<'a> StoredServer<'a> {
             } else {
                 history_of(&node)
             };
-            server.position = (term, index);
+            server.last_log_id = node.last_log_id();
             server.members = node.members().map(|members| members.configuration);
         }
         server
@@ -184,7 +182,7 @@ pub(super) fn check_whole_cluster_is_replaced(
     let Some(latest) = replaced
         .iter()
         .filter(|server| server.history >= History::Unknown)
-        .max_by_key(|server| (server.history, server.position))
+        .max_by_key(|server| (server.history, server.last_log_id))
     else {
         return Ok(());
     };

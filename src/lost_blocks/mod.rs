@@ -199,10 +199,7 @@ fn fate_in_cluster(
 pub(crate) fn latest_members<'a>(
     nodes: impl IntoIterator<Item = &'a Node>,
 ) -> Option<Arc<Configuration>> {
-    let newest = nodes.into_iter().max_by_key(|node| {
-        let (index, term) = node.last();
-        (term, index)
-    })?;
+    let newest = nodes.into_iter().max_by_key(|node| node.last_log_id())?;
     Some(newest.members()?.configuration)
 }
 

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::codec::{decode_configuration, decode_log, decode_peers, take_log};
 use super::configuration::{Configuration, Server, Suffrage};
 use super::log::{EntryForm, Index, Log, LogType, Term};
+use super::log_id::LogId;
 use crate::report::{Finding, FindingId, Findings, Severity};
 
 /// The highest index or term that is far enough from 2^64 for a cluster to keep running.
@@ -303,6 +304,13 @@ pub struct ConfigurationAt {
     /// The members. Servers that have the same configuration can share it.
     #[serde(flatten)]
     pub configuration: Arc<Configuration>,
+}
+
+impl ConfigurationAt {
+    /// Returns the id of the entry that holds the configuration.
+    pub(crate) fn log_id(&self) -> LogId {
+        LogId::from((self.index, self.term))
+    }
 }
 
 /// Dereferences to the configuration, for callers that do not need its position.

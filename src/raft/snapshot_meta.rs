@@ -10,6 +10,7 @@ use serde_json::{Map, Value};
 use super::configuration::{Configuration, Server, Suffrage};
 use super::error::{DecodeError, Error};
 use super::log::{Index, Term};
+use super::log_id::LogId;
 use crate::text::{KeyPolicy, ValueWithKeyPolicy, check_json_size};
 
 /// Name of the file in which raft describes a snapshot. (hashicorp/raft file_snapshot.go
@@ -51,6 +52,11 @@ impl SnapshotMeta {
     /// recovery ends it with the time 0.
     pub(crate) fn is_from_recovery(&self) -> bool {
         self.id.ends_with("-0")
+    }
+
+    /// Returns the id of the last entry that the snapshot includes.
+    pub(crate) fn log_id(&self) -> LogId {
+        LogId::from((self.index, self.term))
     }
 }
 

@@ -15,7 +15,7 @@ use crate::cluster::ClusterSpec;
 use crate::durable::sha256;
 use crate::payload::{Envelope, Head};
 use crate::plan::{NodePlan, Plan, Role};
-use crate::raft::{Configuration, Index, Server, Term};
+use crate::raft::{Configuration, Index, LogId, Server, Term};
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
 use crate::text::{check_stored_json_size, check_version, decode_text};
 
@@ -90,6 +90,13 @@ pub(crate) struct PlannedSource {
     pub(crate) term: Term,
     /// The index of its last entry.
     pub(crate) index: Index,
+}
+
+impl PlannedSource {
+    /// Returns the id of the server's last entry.
+    pub(crate) fn log_id(&self) -> LogId {
+        LogId::from((self.index, self.term))
+    }
 }
 
 /// The unsafe head that all servers start from.

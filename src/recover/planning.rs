@@ -249,7 +249,7 @@ fn draft_plan<'a>(
     options: &PlanOptions<'a>,
 ) -> Result<DraftPlan<'a>, Error> {
     debug_assert!(
-        inputs.is_sorted_by_key(|input| Reverse(input.facts.last_log_id())),
+        inputs.is_sorted_by_key(|input| Reverse(input.facts.last)),
         "ties are broken by the order of the inputs"
     );
     let classification = Classification::new(inputs, ClientTip::find_highest(clients))?;
@@ -345,7 +345,7 @@ fn build_plan_file(
 fn sort_and_deduplicate(inputs: &mut Vec<Input>) {
     inputs.sort_by_cached_key(|input| {
         (
-            Reverse(input.facts.last_log_id()),
+            Reverse(input.facts.last),
             input.facts.id.clone(),
             input.origin as u8,
             input.is_origin_unknown,

@@ -4,14 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 
-use super::EntryId;
 use crate::bolt::{self, Reader};
 use crate::payload::{
     Block, BlockHasher, EnvelopeError, HashMatch, Head, NewerFormatDetector, PayloadChecker,
     UndecodableTail,
 };
 use crate::raft::codec::{decode_configuration, decode_log, decode_peers};
-use crate::raft::{Index, LOGS_BUCKET, Log, LogType, Term};
+use crate::raft::{Index, LOGS_BUCKET, Log, LogId, LogType, Term};
 use crate::report::{Finding, FindingId};
 
 /// Maximum number of corrupt entries, and of commands without a block, that are kept in memory.
@@ -58,8 +57,8 @@ struct BlockChecker {
     undecodable_tail: UndecodableTail,
     chain: PayloadChecker,
     /// Blocks that wait to be hashed in one batch.
-    pending_hashes: BlockHasher<(EntryId, Head)>,
-    detector: NewerFormatDetector<EntryId>,
+    pending_hashes: BlockHasher<(LogId, Head)>,
+    detector: NewerFormatDetector<LogId>,
 }
 
 impl BlockChecker {
@@ -67,7 +66,7 @@ impl BlockChecker {
     /// and any other entry is checked at once.
     fn push(&mut self, value: &[u8]) {
         let Ok(log) = decode_log(value) else { return };
-        let id = EntryId {
+        let id = LogId {
             term: log.term,
             index: log.index,
         };
@@ -89,14 +88,14 @@ impl BlockChecker {
         }
     }
 
-    fn record_block(&mut self, id: EntryId, head: Head, result: Result<HashMatch, EnvelopeError>) {
+    fn record_block(&mut self, id: LogId, head: Head, result: Result<HashMatch, EnvelopeError>) {
         for block in self.detector.push(id, head, result) {
             self.record(block.id, EntryIntegrity::Corrupt);
         }
     }
 
     /// Records the result for one entry, within the limit of [`MAX_RECORDED_ENTRIES`].
-    fn record(&mut self, id: EntryId, integrity: EntryIntegrity) {
+    fn record(&mut self, id: LogId, integrity: EntryIntegrity) {
         match integrity {
             EntryIntegrity::Corrupt if self.corrupt.len() < MAX_RECORDED_ENTRIES => {
                 self.corrupt.insert(id.index, id.term);

@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::EntryId;
 use crate::bolt::PageId;
-use crate::raft::{Index, Term};
+use crate::raft::{Index, LogId, Term};
 
 /// The part of a database in which an entry was found, from the least to the most trustworthy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
@@ -55,12 +54,12 @@ pub(super) struct EntryRange {
 }
 
 impl EntryRange {
-    pub(super) fn contains(&self, entry: EntryId) -> bool {
+    pub(super) fn contains(&self, entry: LogId) -> bool {
         entry.term == self.term && (self.first..=self.last).contains(&entry.index)
     }
 
-    pub(super) fn last_entry(&self) -> EntryId {
-        EntryId {
+    pub(super) fn last_entry(&self) -> LogId {
+        LogId {
             term: self.term,
             index: self.last,
         }
@@ -109,12 +108,12 @@ fn are_consecutive(first: Index, second: Index) -> bool {
 /// Groups the ascending `entries` of one leaf into ranges. An entry whose term does not fit
 /// between those of its neighbours is corrupt, and is omitted.
 pub(super) fn group_into_ranges(
-    entries: &[EntryId],
+    entries: &[LogId],
     origin: Origin,
     page: PageId,
 ) -> Vec<EntryRange> {
     let mut ranges: Vec<EntryRange> = Vec::new();
-    for (position, &EntryId { term, index }) in entries.iter().enumerate() {
+    for (position, &LogId { term, index }) in entries.iter().enumerate() {
         let previous_term = match ranges.last() {
             Some(range) if are_consecutive(range.last, index) => Some(range.term),
             _ => None,
@@ -406,7 +405,7 @@ mod tests {
     fn entry_with_an_outlier_term_is_omitted() {
         // Entry 3 has term 2 with one flipped bit, and entry 6 is missing.
         let entries =
-            [(1, 2), (2, 2), (3, 1026), (4, 2), (5, 3), (7, 3)].map(|(index, term)| EntryId {
+            [(1, 2), (2, 2), (3, 1026), (4, 2), (5, 3), (7, 3)].map(|(index, term)| LogId {
                 index: Index(index),
                 term: Term(term),
             });

@@ -8,11 +8,10 @@
 
 use std::ops::Range;
 
-use super::EntryId;
 use super::block_check::EntryIntegrity;
 use crate::bolt::{self, ElementView, FoundLeaf, LeafReader, PageId, ReadAt};
 use crate::raft::codec::{ENTRY_START, MAX_TRAILER_LEN, data_end, decode_log, take_log};
-use crate::raft::{Index, LOGS_BUCKET, Log, MAX_INDEX_OR_TERM, Term};
+use crate::raft::{Index, LOGS_BUCKET, Log, LogId, MAX_INDEX_OR_TERM, Term};
 
 /// A log entry that was found in a run.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,8 +42,8 @@ impl FoundEntry {
         })
     }
 
-    pub(super) fn id(&self) -> EntryId {
-        EntryId {
+    pub(super) fn id(&self) -> LogId {
+        LogId {
             term: self.term,
             index: self.index,
         }

@@ -1,14 +1,13 @@
 //! The findings of a salvage: the corruption of a database, and the data that may have been lost.
 //! docs/reference/error-codes.md explains each of them.
 
-use super::EntryId;
 use super::block_check::BlockReport;
 use super::entry_ranges::EntryRange;
 use super::last_transaction::LogBounds;
 use super::snapshot_repair::RebuiltFile;
 use crate::bolt::{Check, Problem};
 use crate::payload::newer_format_warning;
-use crate::raft::Index;
+use crate::raft::{Index, LogId};
 use crate::report::{Category, Finding, FindingId, Severity};
 use crate::state::corruption_finding;
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR};
@@ -140,8 +139,8 @@ pub(super) fn unused_entries(first: Index, last: Index) -> Finding {
 }
 
 /// Reports an entry that is newer than all entries of the `current` version.
-pub(super) fn newer_entry(entry: EntryId, current: LogBounds) -> Finding {
-    let EntryId { term, index } = entry;
+pub(super) fn newer_entry(entry: LogId, current: LogBounds) -> Finding {
+    let LogId { term, index } = entry;
     let current_end = match current.last_entry() {
         Some(last) => format!("ends at index {} (term {})", last.index, last.term),
         None => "has no entries".to_owned(),

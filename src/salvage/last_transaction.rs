@@ -3,12 +3,11 @@
 //! bolt has no page checksums. If the disk lost a write and an old page remains in place of a new
 //! one, only its content can reveal that.
 
-use super::EntryId;
 use super::database::{CorruptDatabase, DatabaseVersion};
 use super::entry_scan::FoundEntry;
 use crate::bolt::LeafElement;
 use crate::raft::codec::decode_log;
-use crate::raft::{Index, LOGS_BUCKET, Term};
+use crate::raft::{Index, LOGS_BUCKET, LogId, Term};
 
 /// The first or last entry of a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,8 +32,8 @@ impl BoundaryEntry {
         })
     }
 
-    pub(super) fn id(self) -> EntryId {
-        EntryId {
+    pub(super) fn id(self) -> LogId {
+        LogId {
             term: self.term,
             index: self.index,
         }

@@ -8,10 +8,10 @@ use super::entry_ranges::{
     index_before,
 };
 use super::entry_scan::FoundEntry;
+use super::findings;
 use super::last_transaction::{LastTransaction, LogBounds};
-use super::{EntryId, findings};
 use crate::bolt::{self, PageId};
-use crate::raft::{Index, Term};
+use crate::raft::{Index, LogId, Term};
 use crate::report::Finding;
 
 /// Maximum size of [`LogScan::premature_copies`].
@@ -95,10 +95,10 @@ struct LogScan {
     last_transaction: LastTransaction,
     /// The newest entry outside the current version, if it is newer than that version's last
     /// entry.
-    newer_entry: Option<EntryId>,
+    newer_entry: Option<LogId>,
     /// Entries on unreachable pages that the last transaction is supposed to have appended. Such a
     /// page predates that transaction, so it should not have them.
-    premature_copies: BTreeSet<EntryId>,
+    premature_copies: BTreeSet<LogId>,
 }
 
 impl LogScan {
@@ -128,7 +128,7 @@ impl LogScan {
                 self.compare_with_current_version(entry, origin);
             }
         }
-        let ids: Vec<EntryId> = entries.iter().map(FoundEntry::id).collect();
+        let ids: Vec<LogId> = entries.iter().map(FoundEntry::id).collect();
         for range in group_into_ranges(&ids, origin, page) {
             self.ranges.merge(range);
         }
@@ -185,7 +185,7 @@ impl LogScan {
         Ok(indexes.map(|indexes| self.extend_range(indexes)))
     }
 
-    fn is_in_current_version(&self, entry: EntryId) -> bool {
+    fn is_in_current_version(&self, entry: LogId) -> bool {
         self.ranges
             .get(entry.index)
             .is_some_and(|range| range.origin.is_current() && range.term == entry.term)

@@ -9,11 +9,11 @@ use super::output::SalvageOutput;
 use super::snapshot_repair::{NewestSnapshot, RebuiltFile};
 use super::tolerant_file::DEFAULT_PAGE_SIZE;
 use super::{
-    EntryId, Error, Origin, Salvaged, Span, WhichLog, findings, log_selection, log_writer,
-    term_and_vote, truncate_log,
+    Error, Origin, Salvaged, Span, WhichLog, findings, log_selection, log_writer, term_and_vote,
+    truncate_log,
 };
 use crate::bolt;
-use crate::raft::{Index, StableState};
+use crate::raft::{Index, LogId, StableState};
 use crate::report::{Category, Finding, FindingId, Progress, Severity};
 use crate::state::compact::KEEP_ALL;
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
@@ -24,7 +24,7 @@ use crate::verify::verify_copies;
 pub(super) struct StagedSalvage {
     pub(super) salvaged: Salvaged,
     /// The last entry of the log, or of the snapshot if that is newer.
-    pub(super) last_entry: Option<EntryId>,
+    pub(super) last_entry: Option<LogId>,
     /// The repaired file of the newest snapshot. It is not staged yet, because snapshots are
     /// written only when the state is copied to another directory.
     pub(super) rebuilt_snapshot_file: Option<RebuiltFile>,
@@ -41,7 +41,7 @@ struct SnapshotCheck {
 /// The log that was written to the stage.
 struct StagedLog {
     spans: Vec<Span>,
-    last_entry: Option<EntryId>,
+    last_entry: Option<LogId>,
     findings: DatabaseFindings,
 }
 
@@ -280,7 +280,7 @@ fn stage_previous_log(
 /// Stages the stable store. `highest_term_entry` is the log entry or snapshot with the highest
 /// term.
 fn stage_stable_store(
-    highest_term_entry: Option<EntryId>,
+    highest_term_entry: Option<LogId>,
     output: &mut SalvageOutput,
     progress: &dyn Progress,
 ) -> Result<StagedStableStore, Error> {

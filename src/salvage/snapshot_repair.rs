@@ -3,14 +3,13 @@
 
 use std::fs::{self, File};
 
-use super::EntryId;
 use super::block_check::EntryIntegrity;
 use crate::bolt::{self, Reader};
 use crate::durable::read_file;
 use crate::raft::codec::{decode_configuration, decode_log, encode_peers};
 use crate::raft::{
-    Configuration, Index, LOGS_BUCKET, Log, LogType, META_FILE, STATE_FILE, SnapshotMeta, Term,
-    checksum, decode_meta, encode_meta,
+    Configuration, Index, LOGS_BUCKET, Log, LogId, LogType, META_FILE, STATE_FILE, SnapshotMeta,
+    Term, checksum, decode_meta, encode_meta,
 };
 use crate::state::StateDir;
 use crate::state::snapshots::parse_snapshot_name;
@@ -68,8 +67,8 @@ impl NewestSnapshot {
     }
 
     /// Returns the last entry that the snapshot includes.
-    pub(super) fn last_entry(&self) -> EntryId {
-        EntryId {
+    pub(super) fn last_entry(&self) -> LogId {
+        LogId {
             term: self.term,
             index: self.index,
         }

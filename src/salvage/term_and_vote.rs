@@ -5,10 +5,11 @@
 
 use super::database::{CorruptDatabase, DatabaseVersion};
 use super::entry_ranges::Origin;
-use super::{EntryId, findings};
+use super::findings;
 use crate::bolt::{self, ElementView, FoundLeaf};
 use crate::raft::{
-    CONF_BUCKET, CURRENT_TERM, LAST_VOTE_CAND, LAST_VOTE_TERM, MAX_INDEX_OR_TERM, StableState, Term,
+    CONF_BUCKET, CURRENT_TERM, LAST_VOTE_CAND, LAST_VOTE_TERM, LogId, MAX_INDEX_OR_TERM,
+    StableState, Term,
 };
 use crate::report::Finding;
 
@@ -34,7 +35,7 @@ pub(super) struct SalvagedStable {
 /// `highest_term_entry` is the log entry or snapshot with the highest term.
 pub(super) fn salvage_term_and_vote(
     database: Option<&CorruptDatabase<'_>>,
-    highest_term_entry: Option<EntryId>,
+    highest_term_entry: Option<LogId>,
 ) -> Result<SalvagedStable, bolt::Error> {
     let mut salvaged = match database {
         Some(database) => salvage_database(database)?,
@@ -46,7 +47,7 @@ pub(super) fn salvage_term_and_vote(
 
     // Raft stores a term before the first entry of that term, so a lower stored term is outdated.
     let stored_term = salvaged.state.term();
-    if let Some(EntryId { term, index }) = highest_term_entry
+    if let Some(LogId { term, index }) = highest_term_entry
         && term > stored_term
     {
         let message = format!(

@@ -11,7 +11,7 @@ use super::corruption::REJOIN_HINT;
 use super::dir::path_kind::SALVAGE_FILE;
 use super::entries::appended_entry::AppendedEntry;
 use crate::durable::{IoError, ReadError, read_file};
-use crate::raft::{Index, LogSummary, Term};
+use crate::raft::{LogId, LogSummary};
 use crate::report::{Finding, FindingId, with_sources};
 use crate::text::{check_stored_json_size, check_version};
 
@@ -32,10 +32,9 @@ pub(crate) struct SalvageMark {
     /// is ignored.
     #[serde(default)]
     pub is_replaced: bool,
-    /// The term and the index of the last salvaged entry, by which the mark expires. Releases up to
-    /// 0.6.0 did not record them.
+    /// The last salvaged entry, by which the mark expires. Releases up to 0.6.0 did not record it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub last_entry: Option<(Term, Index)>,
+    pub last_entry: Option<LogId>,
 }
 
 impl SalvageMark {
@@ -112,7 +111,7 @@ pub(crate) fn precedes_salvage(directory: &Path, last: Option<AppendedEntry>) ->
         Ok(Some(_)) | Err(_) => return true,
     };
     if let Some(salvaged) = mark.last_entry {
-        return last.is_none_or(|last| (last.term, last.index) <= salvaged);
+        return last.is_none_or(|last| last.log_id() <= salvaged);
     }
     // A copy that loses the time of the file only delays the expiry.
     modified_at(&directory.join(SALVAGE_FILE))
@@ -160,6 +159,7 @@ pub(super) fn check(directory: &Path) -> Option<Finding> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::raft::{Index, Term};
 
     #[test]
     fn stored_marks_keep_their_keys_and_order() {
@@ -168,7 +168,7 @@ mod tests {
         let with_entry = without_entry.replace('}', r#","last_entry":[2,7]}"#);
         for (stored, last_entry) in [
             (without_entry, None),
-            (&with_entry, Some((Term(2), Index(7)))),
+            (&with_entry, Some(LogId::from((Index(7), Term(2))))),
         ] {
             let mark = SalvageMark::decode(stored.as_bytes()).unwrap();
             assert_eq!(mark.possible_losses, ["a"]);

@@ -13,8 +13,7 @@ use super::forecast::sequencing::{client_ahead_note, client_below_bound_finding}
 use super::forecast::{ClientHead, Sequencing};
 use super::log_reread::{ancestry_with_log, relation_in_log};
 use super::node_queries::{
-    find_node, highest_readable_block, is_voter, last_log_id, most_up_to_date, unsafe_head,
-    without_foreign,
+    find_node, highest_readable_block, is_voter, most_up_to_date, unsafe_head, without_foreign,
 };
 use crate::clients::{
     ClientAddress, ClientError, ClientFit, Concern, ObservedClient, check_server_ids, observe,
@@ -138,11 +137,11 @@ fn compare_with_lower_bound(
     members: &Configuration,
 ) -> Vec<Finding> {
     let nodes = without_foreign(&report.nodes, &report.findings);
-    let newest_entry = nodes.iter().copied().map(last_log_id).max();
+    let newest_entry = nodes.iter().copied().map(Node::last_log_id).max();
     // Servers with the same last entry have the same head, but their snapshots can differ.
     let lower_bound = nodes
         .into_iter()
-        .filter(|node| Some(last_log_id(node)) == newest_entry)
+        .filter(|node| Some(node.last_log_id()) == newest_entry)
         .filter_map(highest_readable_block)
         .map(|block| block.number)
         .max();
@@ -160,7 +159,7 @@ fn compare_with_lower_bound(
             .and_then(|id| find_node(&report.nodes, id));
         let own_bound = match server {
             // A lagging server that is elected sequences on its own head.
-            Some(node) if is_possible_leader && Some(last_log_id(node)) < newest_entry => {
+            Some(node) if is_possible_leader && Some(node.last_log_id()) < newest_entry => {
                 highest_readable_block(node).map_or(0, |block| block.number)
             }
             _ => lower_bound,

@@ -8,7 +8,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::node_queries::{last_index, newest_snapshot};
 use crate::payload::BlockRef;
 use crate::raft::codec::decode_configuration;
-use crate::raft::{Configuration, ConfigurationAt, Index, Log, LogType, Term};
+use crate::raft::{Configuration, ConfigurationAt, Index, Log, LogId, LogType, Term};
 use crate::state::Node;
 use crate::state::entries::block_head;
 
@@ -44,10 +44,10 @@ pub(crate) struct LogHistory {
     configurations: Vec<ConfigurationAt>,
     first_leader_index: Option<Index>,
     last_leader_start: Option<(Index, Term)>,
-    last_block: Option<((Term, Index), BlockRef)>,
-    last_child: Option<((Term, Index), BlockRef)>,
+    last_block: Option<(LogId, BlockRef)>,
+    last_child: Option<(LogId, BlockRef)>,
     /// The last entry of each second, from the last one that is older than the lease.
-    recent_entries: VecDeque<(Timestamp, (Term, Index))>,
+    recent_entries: VecDeque<(Timestamp, LogId)>,
 }
 
 impl LogHistory {
@@ -77,7 +77,7 @@ impl LogHistory {
         }
 
         if let Some(time) = entry.appended_at.timestamp() {
-            self.add_time(time, (term, index));
+            self.add_time(time, LogId { term, index });
         }
         if let Some(head) = block_head(entry) {
             if let Some((parent_entry, parent)) = self.last_block
@@ -85,7 +85,7 @@ impl LogHistory {
             {
                 self.last_child = Some((parent_entry, (&head).into()));
             }
-            self.last_block = Some(((term, index), (&head).into()));
+            self.last_block = Some((LogId { term, index }, (&head).into()));
         }
 
         if entry.kind == LogType::Configuration
@@ -102,7 +102,7 @@ impl LogHistory {
         }
     }
 
-    fn add_time(&mut self, time: Timestamp, entry: (Term, Index)) {
+    fn add_time(&mut self, time: Timestamp, entry: LogId) {
         let recent = &mut self.recent_entries;
         // A later leader's clock may be behind that of an earlier one.
         while recent
@@ -121,14 +121,14 @@ impl LogHistory {
     }
 
     /// Returns the last entry after which the leader kept appending for longer than its lease.
-    pub(super) fn last_entry_before_lease(&self) -> Option<(Term, Index)> {
+    pub(super) fn last_entry_before_lease(&self) -> Option<LogId> {
         let (first_time, entry) = self.recent_entries.front()?;
         let (last_time, _) = self.recent_entries.back()?;
         (last_time.duration_since(*first_time) > MAX_LEADER_LEASE).then_some(*entry)
     }
 
     /// Returns the last block that directly follows its parent, and the entry of that parent.
-    pub(super) fn last_child(&self) -> Option<((Term, Index), BlockRef)> {
+    pub(super) fn last_child(&self) -> Option<(LogId, BlockRef)> {
         self.last_child
     }
 

@@ -16,9 +16,9 @@ use std::collections::{BTreeMap, HashMap};
 use serde::{Deserialize, Serialize};
 
 use super::history::{LogHistory, ServerLog};
-use super::node_queries::{highest_readable_block, is_voter, last_log_id, newest_snapshot};
+use super::node_queries::{highest_readable_block, is_voter, newest_snapshot};
 use crate::payload::BlockRef;
-use crate::raft::{Configuration, Index, Term};
+use crate::raft::{Configuration, Index, LogId, SnapshotMeta, Term};
 use crate::state::Node;
 
 /// The terms of a log are left out if it has more, as after hours of rotating leadership.
@@ -38,18 +38,15 @@ pub(crate) struct LogOutline {
 /// The entries that a server has stored.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredEntries {
-    pub last: EntryId,
+    pub last: LogId,
     pub head: Option<BlockRef>,
     /// The first index, the last index and the term of each run of entries, if they are known.
     pub terms: Option<Vec<(u64, u64, Term)>>,
     /// The last entry of the newest snapshot.
-    pub snapshot: Option<EntryId>,
+    pub snapshot: Option<LogId>,
     /// Whether a leader sent the snapshot, whose entries were then only in the logs of other servers.
     pub is_snapshot_received: bool,
 }
-
-/// The term and the index of an entry, in the order in which Raft compares logs.
-pub(crate) type EntryId = (Term, Index);
 
 /// State that a majority must once have stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,19 +64,19 @@ pub(crate) enum Claim {
     /// before it votes. (hashicorp/raft raft.go runCandidate, requestVote)
     Term(Term),
     /// A snapshot contains only committed entries.
-    Snapshot(EntryId),
+    Snapshot(LogId),
     /// A leader starts a membership change only after the previous configuration is committed.
-    Configuration { entry: EntryId, change: Index },
+    Configuration { entry: LogId, change: Index },
     /// A nonvoter has received this entry. Here one voter is enough: the leader, which stores an entry
     /// before it replicates it. (hashicorp/raft raft.go dispatchLogs)
-    Replicated(EntryId),
+    Replicated(LogId),
     /// A sequencer builds a block only after the entry with its parent is committed.
     /// (op-node rollup/sequencing/sequencer.go onBuildSealed)
-    Parent { entry: EntryId, child: BlockRef },
+    Parent { entry: LogId, child: BlockRef },
     /// The leader kept appending for longer than its lease after this entry, so a quorum was running.
     /// That is no proof, because a follower with a full disk renews the lease without storing entries.
     /// (hashicorp/raft raft.go appendEntries, checkLeaderLease)
-    Lease(EntryId),
+    Lease(LogId),
 }
 
 /// A server and its outline. Several may have the same id, if they are disks of one server.
@@ -166,12 +163,12 @@ impl Claim {
     fn rank(self) -> (u8, (u64, u64)) {
         match self {
             Claim::Term(term) => (0, (term.0, 0)),
-            Claim::Snapshot((term, index)) => (1, (term.0, index.0)),
-            Claim::Configuration { entry, .. } => (2, (entry.0.0, entry.1.0)),
-            Claim::Replicated((term, index)) => (3, (term.0, index.0)),
+            Claim::Snapshot(LogId { term, index }) => (1, (term.0, index.0)),
+            Claim::Configuration { entry, .. } => (2, (entry.term.0, entry.index.0)),
+            Claim::Replicated(LogId { term, index }) => (3, (term.0, index.0)),
             // A backup may be of an earlier history, whose terms and indexes mean nothing now.
             Claim::Parent { child, .. } => (4, (child.timestamp.unwrap_or(0), child.number)),
-            Claim::Lease((term, index)) => (5, (term.0, index.0)),
+            Claim::Lease(LogId { term, index }) => (5, (term.0, index.0)),
         }
     }
 }
@@ -193,10 +190,10 @@ impl LogOutline {
         let spans = history.spans().iter();
         let runs = spans.map(|span| (span.first, span.last, span.term));
         let entries = StoredEntries {
-            last: last_log_id(node),
+            last: node.last_log_id(),
             head: highest_readable_block(node).map(|head| BlockRef::from(&head)),
             terms: Some(runs.collect()),
-            snapshot: newest_snapshot(node).map(|meta| (meta.term, meta.index)),
+            snapshot: newest_snapshot(node).map(SnapshotMeta::log_id),
             is_snapshot_received: node.log_ends_below_snapshot(),
         };
         let mut proofs = Vec::from_iter(snapshot_proof(log));
@@ -248,7 +245,7 @@ impl LogOutline {
 
     /// Finds the last block in the log that directly follows its parent. Returns the parent's entry
     /// and that block.
-    pub(super) fn last_child(&self) -> Option<(EntryId, BlockRef)> {
+    pub(super) fn last_child(&self) -> Option<(LogId, BlockRef)> {
         self.proofs.iter().find_map(|proof| match proof.claim {
             Claim::Parent { entry, child } => Some((entry, child)),
             _ => None,
@@ -258,14 +255,14 @@ impl LogOutline {
 
 impl StoredEntries {
     /// Returns whether the entry is known to be in neither the log nor the snapshot.
-    pub(super) fn lacks_entry(&self, entry: EntryId) -> bool {
+    pub(super) fn lacks_entry(&self, entry: LogId) -> bool {
         !self.snapshot_covers(entry) && self.lacks_in_log(entry)
     }
 
     /// Returns whether the entry is in the log, or was there before a compaction. A received
     /// snapshot that ends beyond the log does not count. If the terms are unknown, every entry up
     /// to the last term and index counts.
-    pub(super) fn has_stored(&self, entry: EntryId) -> bool {
+    pub(super) fn has_stored(&self, entry: LogId) -> bool {
         let was_compacted = self.snapshot_covers(entry) && !self.is_snapshot_received;
         was_compacted || !self.lacks_in_log(entry)
     }
@@ -273,29 +270,28 @@ impl StoredEntries {
     /// Returns the term at `index`, if the snapshot ends there or the log is known to have that
     /// entry.
     pub(super) fn term_at(&self, index: Index) -> Option<Term> {
-        if let Some((term, snapshot_index)) = self.snapshot
-            && snapshot_index == index
+        if let Some(snapshot) = self.snapshot
+            && snapshot.index == index
         {
-            return Some(term);
+            return Some(snapshot.term);
         }
         let mut runs = self.terms.iter().flatten();
         let (.., term) = runs.find(|(first, last, _)| (*first..=*last).contains(&index.0))?;
         Some(*term)
     }
 
-    fn snapshot_covers(&self, (term, index): EntryId) -> bool {
+    fn snapshot_covers(&self, entry: LogId) -> bool {
         self.snapshot
-            .is_some_and(|snapshot| snapshot.0 >= term && snapshot.1 >= index)
+            .is_some_and(|snapshot| snapshot.term >= entry.term && snapshot.index >= entry.index)
     }
 
-    fn lacks_in_log(&self, entry: EntryId) -> bool {
+    fn lacks_in_log(&self, entry: LogId) -> bool {
         let Some(terms) = &self.terms else {
-            return self.last < entry || self.last.1 < entry.1;
+            return self.last < entry || self.last.index < entry.index;
         };
-        let (term, Index(index)) = entry;
-        !terms
-            .iter()
-            .any(|&(first, last, own)| own == term && (first..=last).contains(&index))
+        !terms.iter().any(|&(first, last, term)| {
+            term == entry.term && (first..=last).contains(&entry.index.0)
+        })
     }
 }
 
@@ -327,7 +323,7 @@ fn snapshot_proof(log: ServerLog<'_>) -> Option<MajorityProof> {
     let mut configurations = vec![snapshot.configuration.clone()];
     configurations.extend(later_configurations(log, snapshot.index).take(1));
     Some(MajorityProof {
-        claim: Claim::Snapshot((snapshot.term, snapshot.index)),
+        claim: Claim::Snapshot(snapshot.log_id()),
         configurations,
     })
 }
@@ -336,7 +332,7 @@ fn configuration_proof(log: ServerLog<'_>) -> Option<MajorityProof> {
     let change = log.last_membership_change()?;
     Some(MajorityProof {
         claim: Claim::Configuration {
-            entry: (change.committed.term, change.committed.index),
+            entry: change.committed.log_id(),
             change: change.latest.index,
         },
         configurations: vec![Configuration::clone(&change.committed.configuration)],
@@ -347,7 +343,7 @@ fn parent_proof(log: ServerLog<'_>) -> Option<MajorityProof> {
     let (entry, child) = log.history.last_child()?;
     Some(MajorityProof {
         claim: Claim::Parent { entry, child },
-        configurations: configurations_since(log, entry.1),
+        configurations: configurations_since(log, entry.index),
     })
 }
 
@@ -364,7 +360,7 @@ fn log_end_proofs(log: ServerLog<'_>) -> Vec<MajorityProof> {
         .last_entry_before_lease()
         .map(|entry| MajorityProof {
             claim: Claim::Lease(entry),
-            configurations: configurations_since(log, entry.1),
+            configurations: configurations_since(log, entry.index),
         });
     let mut proofs = Vec::from_iter(lease_proof);
     // A former voter may have been the leader, and may have appended more than it replicated.
@@ -375,7 +371,7 @@ fn log_end_proofs(log: ServerLog<'_>) -> Vec<MajorityProof> {
         && !log.node.is_recovered()
     {
         proofs.push(MajorityProof {
-            claim: Claim::Replicated(last_log_id(log.node)),
+            claim: Claim::Replicated(log.node.last_log_id()),
             configurations: vec![Configuration::clone(&members)],
         });
     }

@@ -10,13 +10,6 @@ use crate::report::{Finding, FindingId, Severity};
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
 use crate::state::{Node, Store, is_ahead_of_recovery};
 
-/// Returns the term and index of the server's last entry. Raft compares logs in this order when it
-/// grants a vote. (hashicorp/raft raft.go requestVote)
-pub(super) fn last_log_id(node: &Node) -> (Term, Index) {
-    let (index, term) = node.last();
-    (term, index)
-}
-
 /// Returns the index of the last entry, or of the snapshot if that is newer.
 pub(super) fn last_index(node: &Node) -> Index {
     node.last().0
@@ -146,7 +139,7 @@ pub(super) fn without_foreign<'a>(nodes: &'a [Node], findings: &[Finding]) -> Ve
 pub(super) fn most_up_to_date<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Option<&'a Node> {
     nodes
         .into_iter()
-        .max_by_key(|node| (last_log_id(node), !has_errors(node)))
+        .max_by_key(|node| (node.last_log_id(), !has_errors(node)))
 }
 
 /// Returns the most up-to-date server among those that have a configuration.
@@ -221,7 +214,7 @@ fn leading_configuration(node: &Node) -> Option<&Configuration> {
 /// Returns whether `used` has entries that were appended after the recovery plan of `recovered`
 /// was made.
 pub(super) fn has_run_since_recovery(used: &Node, recovered: &Node) -> bool {
-    last_log_id(used) > last_log_id(recovered)
+    used.last_log_id() > recovered.last_log_id()
         || newest_snapshot(recovered)
             .is_none_or(|planned| is_ahead_of_recovery(used.last(), (planned.index, planned.term)))
 }

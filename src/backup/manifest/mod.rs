@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::checksum_file;
 use crate::durable::utc_now;
-use crate::raft::{Server, SnapshotMeta};
+use crate::raft::{Index, LogId, Server, SnapshotMeta, Term};
 use crate::state::Node;
 use crate::state::dir::BACKUP_MARKER_FILES;
 use crate::text::{UnsupportedVersion, check_stored_json_size, check_version, decode_text};
@@ -367,6 +367,14 @@ impl NodeInfo {
             .map(|snapshot| snapshot.index)
             .chain(self.last_index)
             .max()
+    }
+
+    /// Returns the id of the last entry, or of the newest snapshot if that is newer.
+    pub(crate) fn last_log_id(&self) -> LogId {
+        LogId {
+            term: Term(self.last_term),
+            index: Index(self.highest_index().unwrap_or(0)),
+        }
     }
 }
 

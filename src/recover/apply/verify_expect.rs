@@ -47,12 +47,12 @@ fn has_advanced_without_plan(plan: &PlanFile, node: &Node) -> bool {
         .inputs
         .iter()
         .filter(|input| input.facts.id == node.id)
-        .filter_map(|input| input.facts.last_log_id())
-        .fold((source.term, source.index), Ord::max);
-    let (index, term) = node.last();
-    let has_advanced = (term, index) > newest_known;
+        .filter_map(|input| input.facts.last)
+        .fold(source.log_id(), Ord::max);
+    let last = node.last_log_id();
+    let has_advanced = last > newest_known;
     // State that has reached the plan's term may descend from the plan, with a part of it missing.
-    let may_descend_from_plan = term >= plan.term;
+    let may_descend_from_plan = last.term >= plan.term;
     has_advanced && !may_descend_from_plan
 }
 

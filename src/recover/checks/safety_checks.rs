@@ -13,14 +13,13 @@ use crate::clients::{ClientComparison, ClientFit, ObservedClient};
 use crate::cluster::{ClusterSpec, unreachable_members};
 use crate::other_leader::OtherLeader;
 use crate::payload::{EnvelopeError, Head, Release, detect_layout};
-use crate::raft::{Index, Server};
+use crate::raft::{Index, LogId, Server};
 use crate::recover::choices::head_choice::{ChosenHead, SeenBlocks};
 use crate::recover::classification::chain_evidence::{ChainEvidence, ClientTip};
 use crate::recover::classification::quorum_coverage::{Coverage, describe_missing_proof};
 use crate::recover::classification::source_server::SourceServer;
 use crate::recover::classification::trust::Exclusion;
 use crate::recover::classification::{Classification, ClassifiedInput, Quorum};
-use crate::recover::inputs::facts::Position;
 use crate::recover::inputs::input::Input;
 use crate::report::{Finding, FindingId};
 use crate::text::flag_with_value;
@@ -48,7 +47,7 @@ pub(crate) struct DraftPlan<'a> {
     pub(crate) foreign_inputs: Vec<&'a Input>,
     pub(crate) classification: Classification<'a>,
     pub(crate) coverage: Coverage,
-    pub(crate) snapshot: Position,
+    pub(crate) snapshot: LogId,
     pub(crate) spec: ClusterSpec,
     pub(crate) chosen_head: ChosenHead,
     pub(crate) seen: SeenBlocks<'a>,

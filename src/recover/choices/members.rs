@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use crate::cluster::{ClusterSpec, SpecError, SpecErrors, check_id, find_member_id};
-use crate::raft::{Configuration, Index, Server, Suffrage, Term};
+use crate::raft::{Configuration, LogId, Server, Suffrage, Term};
 use crate::recover::Error;
 use crate::recover::classification::source_server::SourceServer;
 use crate::recover::inputs::input::Input;
@@ -201,7 +201,7 @@ fn choose_leader<'a>(
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct LeaderPreference<'a> {
     is_intact: bool,
-    last_log_id: Option<(Term, Index)>,
+    last_log_id: Option<LogId>,
     /// The tie-breaker, which makes the result independent of the order of the members.
     lowest_id: Reverse<&'a str>,
 }
@@ -214,7 +214,7 @@ fn best_surviving_voter<'a>(voters: &[&'a str], inputs: &[Input]) -> Option<&'a 
         for input in inputs.iter().filter(|input| input.facts.id == voter) {
             candidates.push(LeaderPreference {
                 is_intact: input.facts.is_intact(),
-                last_log_id: input.facts.last_log_id(),
+                last_log_id: input.facts.last,
                 lowest_id: Reverse(voter),
             });
         }

@@ -1,9 +1,8 @@
 //! Chooses the index and the term of the snapshot that a recovered cluster starts from.
 
-use crate::raft::{Index, MAX_INDEX_OR_TERM, Term};
+use crate::raft::{Index, LogId, MAX_INDEX_OR_TERM, Term};
 use crate::recover::Error;
 use crate::recover::classification::Classification;
-use crate::recover::inputs::facts::Position;
 use crate::state::{EPOCH_LEN, TERM_DISTANCE};
 
 /// Distance between the highest known index and the snapshot's index, apart from the skipped epochs,
@@ -33,7 +32,7 @@ const OVERFLOW_THRESHOLD: u64 = MAX_INDEX_OR_TERM - 2 * TERM_DISTANCE;
 /// The position must not depend on the head. README.md gives the reason.
 pub(crate) fn choose_snapshot_position(
     classification: &Classification<'_>,
-) -> Result<Position, Error> {
+) -> Result<LogId, Error> {
     let mut highest_index = 0;
     let mut highest_term = 0;
     for classified in &classification.inputs {
@@ -59,7 +58,7 @@ pub(crate) fn choose_snapshot_position(
     if highest_index < MAX_SHIFTED_INDEX {
         index_distance += epoch_count * EPOCH_LEN;
     }
-    Ok(Position {
+    Ok(LogId {
         term: Term(highest_term + TERM_DISTANCE),
         index: Index(highest_index + index_distance),
     })

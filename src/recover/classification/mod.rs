@@ -143,7 +143,7 @@ impl<'a> Classification<'a> {
             .flat_map(|id| self.inputs_of(id))
             .filter(|voter| voter.trust.exclusion().is_none())
             .map(|voter| voter.input)
-            .max_by_key(|voter| (voter.facts.last_log_id(), voter.facts.head_number()))
+            .max_by_key(|voter| (voter.facts.last, voter.facts.head_number()))
     }
 
     /// Excludes each input that still counts, and lacks the parent of the block `number`.

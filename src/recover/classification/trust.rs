@@ -226,9 +226,7 @@ fn is_superseded(input: &Input, present: &[&Input]) -> bool {
         .iter()
         .map(|other| &other.facts)
         .filter(|other| other.id == facts.id && other.has_been_used())
-        .any(|other| {
-            other.current_term > facts.current_term || other.last_log_id() > facts.last_log_id()
-        })
+        .any(|other| other.current_term > facts.current_term || other.last > facts.last)
 }
 
 /// Detects that another server voted for this one in a term that this one no longer knows.

@@ -86,17 +86,18 @@ pub(super) fn appended_block(entry: &Log<'_>) -> Option<AppendedEntry> {
 /// Returns whether a recovery has replaced the copied state. A recovery inside the server's own
 /// directory leaves the mark in place, and writes a snapshot.
 fn was_recovered_since(node: &Node, mark: &CopyMark) -> bool {
-    node.snapshots.listed.iter().any(|snapshot| {
-        snapshot.is_from_recovery() && Some((snapshot.term, snapshot.index)) > mark.last_entry()
-    })
+    node.snapshots
+        .listed
+        .iter()
+        .any(|snapshot| snapshot.is_from_recovery() && Some(snapshot.log_id()) > mark.last_entry)
 }
 
 /// Returns whether `node`, whose log has no block after `mark`, cannot have compacted one either.
 fn has_copied_head(node: &Node, history: &LogHistory, mark: &CopyMark) -> bool {
     let (last_index, _) = node.last();
     let reaches_mark = mark
-        .last_entry()
+        .last_entry
         .zip(history.contiguous_since(last_index))
-        .is_some_and(|((_, marked), first)| first <= Index(marked.0.saturating_add(1)));
+        .is_some_and(|(marked, first)| first <= Index(marked.index.0.saturating_add(1)));
     reaches_mark || node.head.is_some_and(|stored| mark.covers(&stored.head))
 }

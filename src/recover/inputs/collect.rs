@@ -9,13 +9,13 @@ use serde::{Deserialize, Serialize};
 
 use super::backup_checksums::BackupChecksums;
 use super::block_evidence::BlockEvidence;
-use super::facts::{History, Position, ServerFacts};
+use super::facts::{History, ServerFacts};
 use super::input::{BlockLocation, Input, Origin, WhichHead};
 use super::logged_block::LoggedBlock;
 use super::recent_blocks::RecentBlocks;
 use super::rollback_check::mark_rolled_back;
 use crate::payload::{BlockRef, Head, StoredHead};
-use crate::raft::Term;
+use crate::raft::{LogId, Term};
 use crate::recover::error::{Error, FormatError};
 use crate::report::{Finding, FindingId};
 use crate::state::{ServerDirs, StateOrigin};
@@ -216,7 +216,7 @@ fn derive_outline(input: &Input) -> LogOutline {
     let mut claims = Vec::new();
     if facts.has_been_used() && facts.is_intact() {
         claims.extend(facts.last.map(|last| Claim::Term(last.term)));
-        claims.extend(facts.snapshot.map(|end| Claim::Snapshot(end.log_id())));
+        claims.extend(facts.snapshot.map(Claim::Snapshot));
     }
     // The voters of a later configuration need not have the entry.
     if let (Some(tip), Some(members)) = (input.tip(), &facts.configuration)
@@ -225,7 +225,7 @@ fn derive_outline(input: &Input) -> LogOutline {
         })
     {
         claims.push(Claim::Parent {
-            entry: (parent.term, parent.index),
+            entry: LogId::from((parent.index, parent.term)),
             child: tip.into(),
         });
     }
@@ -241,9 +241,9 @@ fn derive_outline(input: &Input) -> LogOutline {
             _ => facts.current_term,
         }),
         log: Some(StoredEntries {
-            last: facts.last_log_id().unwrap_or_default(),
+            last: facts.last.unwrap_or_default(),
             head: input.tip().map(BlockRef::from),
-            snapshot: facts.snapshot.map(Position::log_id),
+            snapshot: facts.snapshot,
             ..StoredEntries::default()
         }),
         proofs: proofs.collect(),

@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::payload::StoredHead;
-use crate::raft::{Configuration, ConfigurationAt, Index, SnapshotMeta, Term, Vote};
+use crate::raft::{Configuration, ConfigurationAt, Index, LogId, SnapshotMeta, Term, Vote};
 use crate::report::FindingId;
 use crate::state::Node;
 use crate::verify::VoteRecord;
@@ -24,7 +24,8 @@ pub(crate) struct ServerFacts {
     pub(crate) vote: Option<Vote>,
     /// The last entry, as Raft compares it in an election. A snapshot counts if it is ahead of the
     /// log.
-    pub(crate) last: Option<Position>,
+    #[serde(serialize_with = "LogId::serialize_as_object")]
+    pub(crate) last: Option<LogId>,
     /// The highest term in the stable store, the log and the snapshots.
     pub(crate) highest_term: Term,
     /// The highest index in the log and the snapshots.
@@ -33,7 +34,8 @@ pub(crate) struct ServerFacts {
     /// configuration of all members.
     pub(crate) configuration: Option<ConfigurationAt>,
     /// The last entry that the newest snapshot includes.
-    pub(crate) snapshot: Option<Position>,
+    #[serde(serialize_with = "LogId::serialize_as_object")]
+    pub(crate) snapshot: Option<LogId>,
     /// The stored block with the highest number, which op-conductor treats as its unsafe head.
     pub(crate) head: Option<StoredBlock>,
     /// The block that was stored last, if it differs from `head`.
@@ -67,15 +69,6 @@ pub(crate) enum History {
     Empty,
 }
 
-/// The term and the index of a log entry.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Position {
-    /// The entry's term.
-    pub(crate) term: Term,
-    /// The entry's index.
-    pub(crate) index: Index,
-}
-
 /// A block in a server's log or snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredBlock {
@@ -94,21 +87,6 @@ pub(crate) struct Corruption {
     pub(crate) id: String,
     /// The finding's message.
     pub(crate) message: String,
-}
-
-impl Position {
-    /// Returns the position of the last entry that a snapshot includes.
-    pub(super) fn from_snapshot(meta: &SnapshotMeta) -> Position {
-        Position {
-            term: meta.term,
-            index: meta.index,
-        }
-    }
-
-    /// Returns the key by which Raft compares the ends of two logs: first the term, then the index.
-    pub(super) fn log_id(self) -> (Term, Index) {
-        (self.term, self.index)
-    }
 }
 
 impl History {
@@ -131,12 +109,6 @@ impl ServerFacts {
         self.configuration
             .as_ref()
             .map(|latest| latest.configuration.as_ref().clone())
-    }
-
-    /// Returns the term and the index of the last entry. The greater pair belongs to the more
-    /// up-to-date log.
-    pub(crate) fn last_log_id(&self) -> Option<(Term, Index)> {
-        self.last.map(Position::log_id)
     }
 
     /// Returns the number of the highest stored block.
@@ -242,9 +214,9 @@ impl From<StoredHead> for StoredBlock {
 
 /// Returns the last entry as Raft sees it: a snapshot counts if it is ahead of the log.
 /// (hashicorp/raft state.go getLastEntry)
-pub(crate) fn last_entry(node: &Node) -> Option<Position> {
-    let snapshot_end = node.snapshots.listed.first().map(Position::from_snapshot);
-    let log_end = node.log.last.map(|(index, term)| Position { term, index });
+pub(crate) fn last_entry(node: &Node) -> Option<LogId> {
+    let snapshot_end = node.snapshots.listed.first().map(SnapshotMeta::log_id);
+    let log_end = node.log.last.map(LogId::from);
     snapshot_end
         .into_iter()
         .chain(log_end)

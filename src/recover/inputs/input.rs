@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::block_evidence::{BlockEvidence, appended_block};
 use super::content_hash::ContentHash;
-use super::facts::{Corruption, History, Position, ServerFacts, StoredBlock, last_entry};
+use super::facts::{Corruption, History, ServerFacts, StoredBlock, last_entry};
 use super::logged_block::LoggedBlock;
 use super::recent_blocks::RecentBlocks;
 use super::replacement_traces::{ReplacementTraces, rollback_evidence};
@@ -18,7 +18,7 @@ use crate::durable::{self, read_file};
 use crate::payload::{
     BlockRef, Envelope, EnvelopeError, Head, StoredHead, has_block_len, reports_unknown_head,
 };
-use crate::raft::{Index, Log, LogType, STATE_FILE, Term};
+use crate::raft::{Index, Log, LogType, STATE_FILE, SnapshotMeta, Term};
 use crate::recover::Error;
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::block_scan::{may_hide_blocks, scan_blocks};
@@ -406,7 +406,7 @@ impl FactsBuilder {
             highest_term,
             highest_index,
             configuration: node.members(),
-            snapshot: newest_snapshot.map(Position::from_snapshot),
+            snapshot: newest_snapshot.map(SnapshotMeta::log_id),
             head: heads.highest.map(StoredBlock::from),
             last_head: heads.last_if_different().map(StoredBlock::from),
             corruption: list_corruption(node),

@@ -70,7 +70,7 @@ fn has_started_anew(input: &Input, with_blocks: &[&Input]) -> bool {
                 members.servers.len() > 1 && members.server(&facts.id).is_some()
             });
         is_in_other_cluster
-            || (facts.last_log_id() > other.facts.last_log_id()
+            || (facts.last > other.facts.last
                 && input.outline.lacks_committed_entry_of(&other.outline))
     })
 }
@@ -89,7 +89,7 @@ fn is_copy_of_past_history(input: &Input, originals: &[&Input]) -> bool {
             .is_some_and(|tip| tip.number.saturating_sub(1) > own_number);
         live.facts.has_been_used()
             && live.facts.is_intact()
-            && input.facts.last_log_id() > live.facts.last_log_id()
+            && input.facts.last > live.facts.last
             && has_later_blocks
     })
 }

@@ -14,7 +14,7 @@ use super::input::{Input, Origin};
 use super::lineage::present_inputs;
 use super::logged_block::LoggedBlock;
 use crate::payload::Hash;
-use crate::raft::{Index, Term};
+use crate::raft::{Index, LogId, Term};
 use crate::recover::Error;
 use crate::report::FindingId;
 use crate::state::StateDir;
@@ -112,9 +112,7 @@ fn newest_restart_states<'a>(
         }
         let newest = newest_by_id.entry(&input.facts.id).or_insert(input);
         // The hash breaks ties, so that the order of the arguments does not matter.
-        if (input.facts.last_log_id(), &input.facts.sha256)
-            > (newest.facts.last_log_id(), &newest.facts.sha256)
-        {
+        if (input.facts.last, &input.facts.sha256) > (newest.facts.last, &newest.facts.sha256) {
             *newest = input;
         }
     }
@@ -174,19 +172,19 @@ fn voters_contradicting_proofs(inputs: &[&Input]) -> Vec<Suspect> {
 fn describe_claim(claim: Claim) -> String {
     match claim {
         Claim::Term(term) => format!("term {term}, which a majority had (CLUSTER-014)"),
-        Claim::Snapshot((term, index))
+        Claim::Snapshot(LogId { term, index })
         | Claim::Configuration {
-            entry: (term, index),
+            entry: LogId { term, index },
             ..
         } => format!("entry {index} of term {term}, which a majority had (CLUSTER-014)"),
-        Claim::Replicated((_, index)) => {
+        Claim::Replicated(LogId { index, .. }) => {
             format!("entry {index}, which a voter had (CLUSTER-014)")
         }
         Claim::Parent { child, .. } => format!(
             "block {}, which a majority had (CLUSTER-014)",
             child.number.saturating_sub(1)
         ),
-        Claim::Lease((_, index)) => {
+        Claim::Lease(LogId { index, .. }) => {
             format!("entry {index}, which a majority may have had (CLUSTER-015)")
         }
     }

@@ -67,7 +67,7 @@ fn majority_that_lacks_the_last_entry_of_a_snapshot_is_rolled_back() {
     let cluster = TestCluster::with_three_voters();
     let inputs = collect_separately(&cluster, ABC, |facts| {
         if facts.id == "a" {
-            facts.snapshot = Some(Position {
+            facts.snapshot = Some(LogId {
                 term: Term(5),
                 index: Index(9),
             });

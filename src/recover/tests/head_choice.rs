@@ -179,7 +179,7 @@ fn last_proposal_is_known_to_be_uncommitted_until_the_source_compacts_its_place(
     for (first_kept_index, expected_note) in [(1, "RECOVER-017"), (4, "RECOVER-018")] {
         let mut inputs = cluster.inputs(ABC);
         // A snapshot from before the proposal does not make it committed.
-        inputs[0].facts.snapshot = Some(Position {
+        inputs[0].facts.snapshot = Some(LogId {
             term: Term(5),
             index: Index(2),
         });

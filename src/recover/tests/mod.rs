@@ -24,14 +24,14 @@ use super::apply::applied_state::{AppliedState, applied_state};
 use super::classification::Classification;
 use super::classification::quorum_coverage::Coverage;
 use super::classification::trust::Exclusion;
-use super::inputs::facts::{Corruption, History, Position, ServerFacts};
+use super::inputs::facts::{Corruption, History, ServerFacts};
 use super::*;
 use crate::bolt::Db;
 use crate::payload::{Envelope, Head};
 use crate::plan::{NodePlan, Role};
 use crate::raft::{
     AppendedAt, CONF_BUCKET, CURRENT_TERM, Configuration, Index, LAST_VOTE_CAND, LAST_VOTE_TERM,
-    LOGS_BUCKET, Log, LogType, Server, Suffrage, Term, codec,
+    LOGS_BUCKET, Log, LogId, LogType, Server, Suffrage, Term, codec,
 };
 use crate::report::{Finding, Severity};
 use crate::state::dir::{LOG_FILE, STABLE_FILE, StateDir};
@@ -327,7 +327,7 @@ fn default_plan(inputs: Vec<Input>) -> PlanOutcome {
 /// Makes an input of [`TestCluster::with_three_voters`] appear to end before the block at index 3,
 /// so that it cannot be the source server.
 fn mark_lagging(input: &mut Input) {
-    input.facts.last = Some(Position {
+    input.facts.last = Some(LogId {
         term: Term(5),
         index: Index(2),
     });

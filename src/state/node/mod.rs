@@ -16,7 +16,9 @@ use serde::Serialize;
 pub use self::growth::Growth;
 pub(crate) use self::read::is_not_regular_file;
 use crate::payload::{StoredHead, Version};
-use crate::raft::{ConfigurationAt, Index, LogSummary, SnapshotMeta, StableState, Suffrage, Term};
+use crate::raft::{
+    ConfigurationAt, Index, LogId, LogSummary, SnapshotMeta, StableState, Suffrage, Term,
+};
 use crate::report::Finding;
 use crate::state::database::store::Store;
 use crate::state::recovery_position::TERM_DISTANCE;
@@ -130,6 +132,11 @@ impl Node {
     pub fn last(&self) -> (Index, Term) {
         let snapshot = self.newest_snapshot().map(|meta| (meta.index, meta.term));
         snapshot.max(self.log.last).unwrap_or_default()
+    }
+
+    /// Returns [`Node::last`] as the key by which Raft compares logs.
+    pub(crate) fn last_log_id(&self) -> LogId {
+        self.last().into()
     }
 
     /// Returns whether the server will start an election, and why. (hashicorp/raft raft.go

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::durable::{self, Presence, presence, read_file, utc_now};
 use crate::payload::{Hash, Head};
-use crate::raft::{Index, Term};
+use crate::raft::LogId;
 use crate::state::dir::path_kind::COPY_MARK_FILE;
 use crate::state::entries::appended_entry::AppendedEntry;
 use crate::state::node::Node;
@@ -36,7 +36,8 @@ const MARK_MODE: u32 = 0o644;
 pub(crate) struct CopyMark {
     format_version: u32,
     /// `None` if the log could not be read.
-    last_entry: Option<EntryPosition>,
+    #[serde(serialize_with = "LogId::serialize_as_object")]
+    pub(crate) last_entry: Option<LogId>,
     /// No copied entry was appended after this time. `None` if no entry has a time.
     appended_until: Option<Timestamp>,
     /// The unsafe head of the copy, if it had one. Releases up to 0.12.0 did not record it.
@@ -70,23 +71,13 @@ pub(crate) struct SourceBackup {
     pub was_running: bool,
 }
 
-/// The position of an entry.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-struct EntryPosition {
-    term: u64,
-    index: u64,
-}
-
 impl CopyMark {
     /// Describes a copy that is made now. `node` is its state, if that could be read.
     fn new(node: Option<&Node>, backup: Option<SourceBackup>) -> CopyMark {
         let node = node.filter(|node| node.known_log().is_some());
         CopyMark {
             format_version: FORMAT_VERSION,
-            last_entry: node.map(Node::last).map(|(index, term)| EntryPosition {
-                term: term.0,
-                index: index.0,
-            }),
+            last_entry: node.map(Node::last_log_id),
             appended_until: node
                 .map_or(Some(utc_now()), |node| node.log.times.map(|(_, last)| last)),
             head: node.and_then(|node| node.head).map(|stored| CopiedHead {
@@ -115,19 +106,11 @@ impl CopyMark {
         Some(mark)
     }
 
-    /// Returns the term and the index of the last copied entry, if they are known.
-    pub(crate) fn last_entry(&self) -> Option<(Term, Index)> {
-        self.last_entry
-            .map(|last| (Term(last.term), Index(last.index)))
-    }
-
     /// Returns whether `entry` is known to have been stored after the copy was made.
     pub(crate) fn proves_stored_later(&self, entry: AppendedEntry) -> bool {
         // The position is independent of clocks. The time is needed if the databases were deleted and
         // the directory now serves a new cluster, whose terms are lower.
-        let has_later_position = self
-            .last_entry()
-            .is_some_and(|last| (entry.term, entry.index) > last);
+        let has_later_position = self.last_entry.is_some_and(|last| entry.log_id() > last);
         has_later_position || entry.appended_at > self.appended_until
     }
 
@@ -203,8 +186,7 @@ pub(crate) fn restored_from_running(nodes: &[Node]) -> Vec<&str> {
 /// Returns the backup that the mark of `node` names, unless the log has grown or shrunk since.
 fn source_backup(node: &Node) -> Option<SourceBackup> {
     let mark = CopyMark::read(&node.path)?;
-    let (index, term) = node.known_last()?;
-    if mark.last_entry() != Some((term, index)) {
+    if mark.last_entry != Some(node.known_last()?.into()) {
         return None;
     }
     mark.backup

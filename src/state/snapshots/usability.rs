@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::{Ignored, Snapshots, parse_snapshot_name};
 use crate::durable::IoError;
-use crate::raft::Index;
+use crate::raft::{Index, LogId, SnapshotMeta, Term};
 use crate::report::{Finding, Severity};
 
 impl Snapshots {
@@ -50,11 +50,11 @@ impl Snapshots {
 
     /// Returns whether Raft ignores a finished snapshot that is newer than all listed ones.
     fn is_latest_ignored(&self) -> bool {
-        let latest_listed = self.listed.first().map(|meta| (meta.term.0, meta.index.0));
+        let latest_listed = self.listed.first().map(SnapshotMeta::log_id);
         self.ignored
             .iter()
             .filter(|(_, reason)| !matches!(reason, Ignored::Unfinished))
             .filter_map(|(name, _)| parse_snapshot_name(name))
-            .any(|[term, index, _]| Some((term, index)) > latest_listed)
+            .any(|[term, index, _]| Some(LogId::from((Index(index), Term(term)))) > latest_listed)
     }
 }

@@ -15,7 +15,7 @@ use crate::raft::Server;
 use crate::report::{FindingId, Severity};
 use crate::state::Node;
 use crate::verify::node_queries::{
-    has_known_stores, is_voter, last_index, last_log_id, most_up_to_date, node_ids,
+    has_known_stores, is_voter, last_index, most_up_to_date, node_ids,
 };
 use crate::verify::vote_records::stored_vote;
 
@@ -235,7 +235,12 @@ impl ClusterModel<'_> {
             .filter(|node| node.id != holder && is_voter(&self.members, &node.id))
             .collect();
         // Healthy voters come first, and among them those with the most up-to-date logs.
-        others.sort_by_key(|node| (!self.healthy.contains(&node.id), Reverse(last_log_id(node))));
+        others.sort_by_key(|node| {
+            (
+                !self.healthy.contains(&node.id),
+                Reverse(node.last_log_id()),
+            )
+        });
         // The holder itself has the remaining vote of the quorum.
         let needed_count = self.members.quorum().saturating_sub(1).min(others.len());
         let rest = others.split_off(needed_count);
@@ -385,7 +390,7 @@ impl ClusterModel<'_> {
         }
         let newest = candidates
             .into_iter()
-            .max_by_key(|node| (last_log_id(node), !self.faulty.contains(&node.id)))?;
+            .max_by_key(|node| (node.last_log_id(), !self.faulty.contains(&node.id)))?;
         Some(newest.id.clone())
     }
 

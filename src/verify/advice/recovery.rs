@@ -8,9 +8,7 @@ use crate::state::Node;
 use crate::verify::Report;
 use crate::verify::forecast::Capabilities;
 use crate::verify::forecast::reachability::find_unreachable_members;
-use crate::verify::node_queries::{
-    has_own_finding, is_voter, last_log_id, last_term, members_of, node_ids,
-};
+use crate::verify::node_queries::{has_own_finding, is_voter, last_term, members_of, node_ids};
 
 /// Where a recovery must take its unsafe head from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,19 +48,19 @@ pub(crate) fn recovery_head(report: &Report, nodes: &[Node]) -> RecoveryHead {
     if includes_all_servers && head_problem(report) == Some(HeadProblem::NeedsNewHead) {
         return RecoveryHead::ExecutionClient;
     }
-    let Some(newest_entry) = nodes.iter().map(last_log_id).max() else {
+    let Some(newest_entry) = nodes.iter().map(Node::last_log_id).max() else {
         return RecoveryHead::Stored;
     };
     if nodes
         .iter()
-        .any(|node| last_log_id(node) == newest_entry && node.has_unknown_head())
+        .any(|node| node.last_log_id() == newest_entry && node.has_unknown_head())
     {
         return RecoveryHead::ExecutionClient;
     }
     let faulty = faulty_servers(report);
     let mut newest_servers = nodes
         .iter()
-        .filter(|node| last_log_id(node) == newest_entry);
+        .filter(|node| node.last_log_id() == newest_entry);
     if newest_servers.all(|node| has_only_snapshot_head(node, &faulty)) {
         RecoveryHead::NewerThanSnapshot
     } else {

@@ -10,8 +10,8 @@ use crate::state::Node;
 use crate::verify::checks::forks::{renamed_servers, stored_configurations};
 use crate::verify::checks::go_tool;
 use crate::verify::node_queries::{
-    current_configuration, has_run_since_recovery, is_known_to_have_run, is_voter, last_log_id,
-    latest_head, node_ids,
+    current_configuration, has_run_since_recovery, is_known_to_have_run, is_voter, latest_head,
+    node_ids,
 };
 
 impl ClusterModel<'_> {
@@ -133,8 +133,8 @@ impl ClusterModel<'_> {
             .iter()
             .partition(|node| renamed_ids.contains(&node.id));
         // If one side has run since, the backup lacks the entries that it has committed.
-        let renamed_end = renamed.into_iter().map(last_log_id).max()?;
-        if unchanged.iter().copied().map(last_log_id).max() != Some(renamed_end) {
+        let renamed_end = renamed.into_iter().map(Node::last_log_id).max()?;
+        if unchanged.iter().copied().map(Node::last_log_id).max() != Some(renamed_end) {
             return None;
         }
         Some(Repair::RestoreAll {

@@ -6,11 +6,11 @@ use super::log_matching::{self, ScannedLogs};
 use super::membership::have_same_members;
 use super::wording::describe_member_difference;
 use crate::cluster::have_common_member;
-use crate::raft::{Configuration, ConfigurationAt, Index, SnapshotMeta, Term};
+use crate::raft::{Configuration, ConfigurationAt, Index, LogId, SnapshotMeta};
 use crate::report::{Finding, FindingId};
 use crate::state::{Error, Node};
 use crate::verify::history::{ServerLog, ServerLogs};
-use crate::verify::node_queries::{is_about_server, last_log_id, newest_snapshot};
+use crate::verify::node_queries::{is_about_server, newest_snapshot};
 
 /// A configuration as one server has stored it.
 #[derive(Clone, Copy)]
@@ -40,8 +40,8 @@ impl<'a> StoredConfiguration<'a> {
     }
 
     /// Returns a key that ranks used state above generated state, and then newer logs above older.
-    fn credibility(&self) -> (bool, (Term, Index)) {
-        (self.node.has_been_used(), last_log_id(self.node))
+    fn credibility(&self) -> (bool, LogId) {
+        (self.node.has_been_used(), self.node.last_log_id())
     }
 }
 
@@ -247,7 +247,7 @@ fn is_one_log_prefix_of_other(
     right: &Node,
     logs: ScannedLogs<'_>,
 ) -> Result<bool, Error> {
-    let (newer, older) = if last_log_id(left) >= last_log_id(right) {
+    let (newer, older) = if left.last_log_id() >= right.last_log_id() {
         (left, right)
     } else {
         (right, left)
@@ -304,7 +304,7 @@ fn majority_configuration<'a>(groups: &[MemberGroup<'a>]) -> Option<StoredConfig
     // `max_by_key` returns the last of equal groups, so the order is reversed.
     let winner = groups.iter().rev().max_by_key(|group| {
         let node = group.representative.node;
-        (node.has_been_used(), group.count, last_log_id(node))
+        (node.has_been_used(), group.count, node.last_log_id())
     })?;
     Some(winner.representative)
 }

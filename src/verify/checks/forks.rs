@@ -7,13 +7,13 @@ use std::collections::BTreeMap;
 
 use super::log_matching::read_content_hash;
 use crate::cluster::canonical_address;
-use crate::raft::{Configuration, Index, LogType, Server, Term};
+use crate::raft::{Configuration, Index, LogId, LogType, Server, Term};
 use crate::report::{Finding, FindingId};
 use crate::state::entries::Entries;
 use crate::state::{Node, epoch_offset};
 use crate::verify::history::{ServerLog, ServerLogs};
 use crate::verify::log_reread::map_entries;
-use crate::verify::majority::{EntryId, LogOutline, StoredEntries};
+use crate::verify::majority::{LogOutline, StoredEntries};
 use crate::verify::node_queries::{is_voter, last_index, members_of, node_ids};
 
 /// The last block of a log is searched for among this many of its last entries.
@@ -60,7 +60,7 @@ pub(crate) fn check_forked_outlines(servers: &[UsedServer<'_>]) -> Vec<Finding> 
     let Some(committed) = CommittedEntry::find_latest(servers) else {
         return Vec::new();
     };
-    let (term, index) = committed.entry;
+    let LogId { term, index } = committed.entry;
     let mut findings = Vec::new();
     for server in servers {
         let log = server.outline.log.as_ref();
@@ -91,7 +91,7 @@ type KnownLog<'a> = (&'a UsedServer<'a>, &'a StoredEntries);
 
 /// An entry that a quorum stored during the term in which it was appended, which commits it.
 struct CommittedEntry<'a> {
-    entry: EntryId,
+    entry: LogId,
     /// The voters that have the entry.
     holders: Vec<KnownLog<'a>>,
 }
@@ -105,10 +105,9 @@ impl<'a> CommittedEntry<'a> {
         let mut by_last_term: BTreeMap<Term, Vec<KnownLog<'a>>> = BTreeMap::new();
         for server in servers {
             if let Some(log) = &server.outline.log
-                && let (last_term, _) = log.last
-                && server.outline.seen_term == Some(last_term)
+                && server.outline.seen_term == Some(log.last.term)
             {
-                let logs = by_last_term.entry(last_term).or_default();
+                let logs = by_last_term.entry(log.last.term).or_default();
                 logs.push((server, log));
             }
         }
@@ -137,12 +136,10 @@ impl<'a> CommittedEntry<'a> {
     /// later leader, or a snapshot or committed blocks that the holders lack.
     fn describe_conflicting_state(&self, outline: &LogOutline) -> Option<String> {
         let own_log = outline.log.as_ref()?;
-        let (last_term, _) = own_log.last;
-        let (committed_term, _) = self.entry;
-        if last_term > committed_term {
-            return Some(format!("entries of term {last_term}"));
+        if own_log.last.term > self.entry.term {
+            return Some(format!("entries of term {}", own_log.last.term));
         }
-        if let Some(snapshot @ (term, index)) = own_log.snapshot
+        if let Some(snapshot @ LogId { term, index }) = own_log.snapshot
             && !self.holders.iter().any(|(_, log)| log.has_stored(snapshot))
         {
             return Some(format!("a snapshot up to entry {index} of term {term}"));
@@ -154,7 +151,7 @@ impl<'a> CommittedEntry<'a> {
         // superseded them. (hashicorp/raft raft.go installSnapshot)
         let is_superseded = own_log
             .snapshot
-            .is_some_and(|snapshot| snapshot.1 >= parent.1 && self.may_be_shared(snapshot));
+            .is_some_and(|snapshot| snapshot.index >= parent.index && self.may_be_shared(snapshot));
         if is_superseded || self.may_be_shared(parent) {
             return None;
         }
@@ -165,25 +162,24 @@ impl<'a> CommittedEntry<'a> {
     }
 
     /// Returns whether an entry of another server may be part of the history of a holder.
-    fn may_be_shared(&self, entry: EntryId) -> bool {
+    fn may_be_shared(&self, entry: LogId) -> bool {
         self.holders.iter().any(|(_, log)| may_include(log, entry))
     }
 }
 
 /// Returns whether the entry may be part of the history of `log`. If the term at its index is
 /// unknown, as after a compaction, the log need only have reached that index.
-fn may_include(log: &StoredEntries, (term, index): EntryId) -> bool {
+fn may_include(log: &StoredEntries, LogId { term, index }: LogId) -> bool {
     // An index that a recovery has skipped is not part of the history, even if the log still has a
     // superseded entry there.
-    let (_, snapshot_index) = log.snapshot.unwrap_or_default();
+    let snapshot_index = log.snapshot.unwrap_or_default().index;
     let offset = epoch_offset(index, snapshot_index);
     if offset > 0 && index.0 > snapshot_index.0 - offset {
         return false;
     }
-    let (_, last_index) = log.last;
     match log.term_at(index) {
         Some(own_term) => own_term == term,
-        None => index <= last_index,
+        None => index <= log.last.index,
     }
 }
 
@@ -339,20 +335,20 @@ mod tests {
     /// Returns the outline of a log with the entries `first` to `last` of one term. The last two
     /// entries hold consecutive blocks.
     fn outline(first: u64, last: u64, term: u64, snapshot: Option<(u64, u64)>) -> LogOutline {
-        let snapshot = snapshot.map(|(term, index)| (Term(term), Index(index)));
-        let last_entry = (Term(term), Index(last)).max(snapshot.unwrap_or_default());
+        let snapshot = snapshot.map(|(term, index)| LogId::from((Index(index), Term(term))));
+        let last_entry = LogId::from((Index(last), Term(term))).max(snapshot.unwrap_or_default());
         let claim = Claim::Parent {
-            entry: (Term(term), Index(last - 1)),
+            entry: LogId::from((Index(last - 1), Term(term))),
             child: (&Head::peek(BLOCK).unwrap()).into(),
         };
         LogOutline {
-            seen_term: Some(last_entry.0),
+            seen_term: Some(last_entry.term),
             log: Some(StoredEntries {
                 last: last_entry,
                 head: None,
                 terms: Some(vec![(first, last, Term(term))]),
                 snapshot,
-                is_snapshot_received: last_entry.1 > Index(last),
+                is_snapshot_received: last_entry.index > Index(last),
             }),
             proofs: vec![MajorityProof {
                 claim,

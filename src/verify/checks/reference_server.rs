@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::hash::Hash;
 
 use crate::state::Node;
-use crate::verify::node_queries::{has_errors, last_log_id};
+use crate::verify::node_queries::has_errors;
 
 /// Returns the position of the claim that the others are compared with.
 ///
@@ -22,7 +22,7 @@ pub(super) fn reference_position<T: Eq + Hash>(claims: &[(&Node, T)]) -> Option<
         (
             counts.get(value).copied(),
             !has_errors(node),
-            last_log_id(node),
+            node.last_log_id(),
             Reverse(&node.id),
         )
     })

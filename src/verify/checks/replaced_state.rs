@@ -13,12 +13,10 @@
 //! server ran on it causes no warning.
 
 use crate::payload::Head;
-use crate::raft::{Index, Term};
+use crate::raft::{Index, LogId, Term};
 use crate::report::{Finding, FindingId};
 use crate::state::{Node, ReplacedState, ServerDirs, is_behind_replaced_block, log_hides_head};
-use crate::verify::node_queries::{
-    has_errors, highest_readable_block, last_log_id, latest_head, unsafe_head,
-};
+use crate::verify::node_queries::{has_errors, highest_readable_block, latest_head, unsafe_head};
 
 /// The latest block that the checked servers of a cluster show.
 #[derive(Debug, Clone, Copy)]
@@ -116,7 +114,7 @@ fn check_server(
     let current_state = match unsafe_head(node) {
         Some(current) => format!("ends at block {}", current.number),
         None if node.has_unknown_head() => {
-            let (term, index) = last_log_id(node);
+            let (index, term) = node.last();
             format!("ends at index {index} of term {term}")
         }
         None => "has no readable block".to_owned(),
@@ -192,7 +190,7 @@ fn find_newer_content(
         return None;
     }
     let (index, term) = state.last_entry()?;
-    let is_newer = (term, index) > last_log_id(node)
+    let is_newer = LogId { term, index } > node.last_log_id()
         && (node.has_unknown_head() || log_hides_head(&state.path));
     is_newer.then_some(NewerContent::Entry(index, term))
 }

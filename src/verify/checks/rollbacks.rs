@@ -6,7 +6,7 @@
 //! restored state does not record that origin, so its lag is reported as a rollback again.
 
 use super::wording::servers_with_verb;
-use crate::raft::{Configuration, Index};
+use crate::raft::{Configuration, Index, LogId};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::entries::Entries;
@@ -206,23 +206,23 @@ fn rollback_error(violation: &Violation<'_>) -> Option<Finding> {
         Claim::Term(term) => format!(
             "server {holder} has entries of term {term}, so a majority must have reached that term"
         ),
-        Claim::Snapshot((term, index)) => format!(
+        Claim::Snapshot(LogId { term, index }) => format!(
             "the snapshot of server {holder} ends at entry {index} of term {term}, so a majority \
              must have stored that entry"
         ),
         Claim::Configuration {
-            entry: (term, index),
+            entry: LogId { term, index },
             change,
         } => format!(
             "server {holder} has a membership change at index {change}, so a majority must have \
              stored entry {index} of term {term}"
         ),
-        Claim::Replicated((_, index)) => format!(
+        Claim::Replicated(LogId { index, .. }) => format!(
             "the nonvoter {holder} has received entry {index}, so a voter must have stored that \
              entry"
         ),
         Claim::Parent {
-            entry: (term, index),
+            entry: LogId { term, index },
             child,
         } => format!(
             "server {holder} has block {}, and a block is built only after its parent is \

@@ -7,8 +7,8 @@
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::verify::node_queries::{
-    current_term, has_run_since_recovery, is_checked, is_known_to_have_run, last_log_id,
-    members_of, most_up_to_date, start_with_same_configuration, usable_voters,
+    current_term, has_run_since_recovery, is_checked, is_known_to_have_run, members_of,
+    most_up_to_date, start_with_same_configuration, usable_voters,
 };
 use crate::verify::vote_records::cast_vote;
 
@@ -68,7 +68,7 @@ fn unsafe_start_error(node: &Node, used: &Node) -> Finding {
         return Finding::error(FindingId::FreshServerInUsedCluster, message).hint(hint);
     }
 
-    let other_lacks_recovery = node.is_recovered() && last_log_id(used) < last_log_id(node);
+    let other_lacks_recovery = node.is_recovered() && used.last_log_id() < node.last_log_id();
     if other_lacks_recovery {
         let message = format!(
             "{subject}, and server {other} still has different state. Either the recovery is \
@@ -116,7 +116,7 @@ fn is_safe_to_start(unused: &Node, nodes: &[Node]) -> bool {
         .collect();
 
     // With a more up-to-date log, the unused server could win and overwrite the others' entries.
-    let is_behind = last_log_id(unused) < last_log_id(newest);
+    let is_behind = unused.last_log_id() < newest.last_log_id();
     // A server that received a vote in a later term has run, and has lost that state.
     let was_candidate = nodes
         .iter()

@@ -10,12 +10,10 @@ use std::collections::{HashMap, HashSet};
 use super::capability::Capabilities;
 use super::reachability::UnreachableMember;
 use crate::cluster::canonical_address;
-use crate::raft::{Configuration, ConfigurationAt, Index, Server, Term};
+use crate::raft::{Configuration, ConfigurationAt, Index, LogId, Server};
 use crate::state::Node;
 use crate::verify::history::{ServerLog, ServerLogs};
-use crate::verify::node_queries::{
-    find_node, is_checked, is_voter, last_log_id, members_of, usable_voters,
-};
+use crate::verify::node_queries::{find_node, is_checked, is_voter, members_of, usable_voters};
 use crate::verify::vote_records::{past_leaders, stored_vote};
 
 /// The predicted outcome of the next election.
@@ -149,7 +147,9 @@ impl<'a> Participant<'a> {
         // A server without any configuration accepts every candidate.
         let accepts_candidate =
             self.configuration.is_none() || self.voter_ids.contains(candidate.id());
-        self.can_start && accepts_candidate && last_log_id(candidate.node) >= last_log_id(self.node)
+        self.can_start
+            && accepts_candidate
+            && candidate.node.last_log_id() >= self.node.last_log_id()
     }
 
     /// Returns whether `candidate` requests this server's vote and receives it.
@@ -211,7 +211,10 @@ pub(crate) fn find_split_brains(nodes: &[Node]) -> Vec<SplitBrain> {
             winners.push(candidate);
         }
     }
-    let Some(&newest) = winners.iter().max_by_key(|winner| last_log_id(winner.node)) else {
+    let Some(&newest) = winners
+        .iter()
+        .max_by_key(|winner| winner.node.last_log_id())
+    else {
         return Vec::new();
     };
 
@@ -277,7 +280,7 @@ pub(super) fn forecast_election(
     // The output names the first candidate, so current voters and newer logs come first.
     if let ElectionOutcome::NeedsVotes(candidates) = &mut outcome {
         candidates.sort_by_cached_key(|needed| {
-            let last_entry = find_node(nodes, &needed.candidate).map(last_log_id);
+            let last_entry = find_node(nodes, &needed.candidate).map(Node::last_log_id);
             (!is_voter(&members, &needed.candidate), Reverse(last_entry))
         });
     }
@@ -345,7 +348,7 @@ impl Election<'_> {
     fn is_inferred_to_be_ahead(&self, voter: &Server, candidate: &Participant<'_>) -> bool {
         self.inferred_logs
             .get(&voter.id)
-            .is_some_and(|last_entry| *last_entry > last_log_id(candidate.node))
+            .is_some_and(|last_entry| *last_entry > candidate.node.last_log_id())
     }
 
     /// Returns the checked server that receives the requests for `voter`. If none has the voter's
@@ -427,8 +430,8 @@ fn classify_outcome(
     }
 }
 
-/// For unchecked voters, by id, the term and index of the last entry that they are known to have.
-pub(super) type InferredLogs = HashMap<String, (Term, Index)>;
+/// For unchecked voters, by id, the last entry that they are known to have.
+pub(super) type InferredLogs = HashMap<String, LogId>;
 
 /// Infers entries that unchecked voters must have.
 ///
@@ -440,7 +443,7 @@ pub(super) fn infer_unchecked_logs(logs: ServerLogs<'_>) -> InferredLogs {
     // If a server was the leader twice, its later term comes last and overwrites the earlier one.
     for leader in past_leaders(nodes) {
         if !is_checked(nodes, &leader.id) {
-            inferred.insert(leader.id, last_log_id(leader.newest_holder));
+            inferred.insert(leader.id, leader.newest_holder.last_log_id());
         }
     }
 
@@ -448,20 +451,16 @@ pub(super) fn infer_unchecked_logs(logs: ServerLogs<'_>) -> InferredLogs {
         .iter()
         .filter_map(ServerLog::last_membership_change)
         .map(|change| change.committed)
-        .max_by_key(|entry| (entry.term, entry.index));
-    let Some(ConfigurationAt {
-        index,
-        term,
-        configuration: members,
-    }) = committed
-    else {
+        .max_by_key(|entry| entry.log_id());
+    let Some(committed) = committed else {
         return inferred;
     };
+    let members = &committed.configuration;
     let possible_holders: Vec<&Server> = members
         .voters()
         .filter(|voter| {
             logs.find(&voter.id)
-                .is_none_or(|log| !log.lacks_entry(*index, *term))
+                .is_none_or(|log| !log.lacks_entry(committed.index, committed.term))
         })
         .collect();
     // A quorum had the entry. If no more voters than that can have it, all of them do.
@@ -471,7 +470,7 @@ pub(super) fn infer_unchecked_logs(logs: ServerLogs<'_>) -> InferredLogs {
             .filter(|voter| !is_checked(nodes, &voter.id))
         {
             let last_entry = inferred.entry(voter.id.clone()).or_default();
-            *last_entry = (*term, *index).max(*last_entry);
+            *last_entry = committed.log_id().max(*last_entry);
         }
     }
     inferred

@@ -6,6 +6,7 @@ use super::summary::{Headline, ServerRow, ServerStatus, server_rows};
 use super::text::MAX_ROWS;
 use crate::cli::render::html::{self, escape, preformatted, table};
 use crate::cli::render::text::{ResultWord, pluralize};
+use crate::raft::LogId;
 use crate::state::Node;
 use crate::verify::{Report, TermHistory};
 
@@ -123,9 +124,9 @@ fn newest_index(report: &Report) -> u64 {
         .zip(&report.term_histories)
         .filter(|(_, history)| history.last_shared_index.is_some());
     let newest = cluster_logs
-        .filter_map(|(node, _)| node.known_last())
-        .max_by_key(|(index, term)| (*term, *index));
-    newest.map_or(0, |(index, _)| index.0)
+        .filter_map(|(node, _)| node.known_last().map(LogId::from))
+        .max();
+    newest.map_or(0, |last| last.index.0)
 }
 
 /// Returns the HTML cells of one server's row.

@@ -7,7 +7,7 @@ use crate::cli::repair::step::{
     self, AddPurpose, MemberAddress, MoveReason, RepairStep, ServerDir,
 };
 use crate::cli::repair::{RepairContext, RepairPlan, condition, situation};
-use crate::raft::{Index, Server, Term};
+use crate::raft::{LogId, Server};
 use crate::report::FindingId;
 use crate::state::Node;
 use crate::verify::{UncheckedMembers, is_named_after};
@@ -155,16 +155,14 @@ fn member_suggested_by_name<'a>(directory: &str, members: &'a [String]) -> Optio
 /// breaks ties.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Recency<'a> {
-    /// The term comes before the index, because Raft compares logs in that order.
-    last_entry: Option<(Term, Index)>,
+    last_entry: Option<LogId>,
     directory: &'a str,
 }
 
 /// Returns the key by which the copy in `directory` is compared with other copies.
 fn recency<'a>(directory: &'a str, context: &RepairContext<'_>) -> Recency<'a> {
-    let last_entry = context.node(directory).map(Node::last);
     Recency {
-        last_entry: last_entry.map(|(index, term)| (term, index)),
+        last_entry: context.node(directory).map(Node::last_log_id),
         directory,
     }
 }

@@ -215,10 +215,7 @@ impl DryRun<'_> {
         if let Some(explicit) = &self.explicit_members {
             return explicit.configuration.clone();
         }
-        let newest = self
-            .inputs
-            .iter()
-            .max_by_key(|input| input.facts.last_log_id());
+        let newest = self.inputs.iter().max_by_key(|input| input.facts.last);
         let mut members = newest
             .and_then(|input| input.facts.members())
             .unwrap_or_default();

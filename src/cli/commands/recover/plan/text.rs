@@ -166,7 +166,7 @@ fn source_line(file: &PlanFile) -> String {
     if let Some(newer) = file
         .inputs
         .iter()
-        .find(|input| input.facts.last_log_id() > Some((source.term, source.index)))
+        .find(|input| input.facts.last > Some(source.log_id()))
     {
         let reason = newer
             .uncounted
