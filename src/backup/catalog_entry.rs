@@ -228,7 +228,7 @@ impl CatalogEntry {
         Advancement::new(&server.info, self.head_timestamps.get(&server.id).copied())
     }
 
-    /// Returns the ids of the voters in the newest configuration.
+    /// Returns the ids of the voters among the members.
     pub(super) fn voter_ids(&self) -> impl Iterator<Item = &str> {
         self.configuration()
             .into_iter()
@@ -237,12 +237,9 @@ impl CatalogEntry {
             .map(|server| server.id.as_str())
     }
 
-    /// Returns the newest configuration among the servers.
-    pub(super) fn configuration(&self) -> Option<&ConfigurationInfo> {
-        self.servers
-            .iter()
-            .filter_map(|server| server.info.configuration.as_ref())
-            .max_by_key(|configuration| configuration.index)
+    /// Returns the members of the backup's cluster.
+    pub(crate) fn configuration(&self) -> Option<&ConfigurationInfo> {
+        NodeInfo::current_members(self.servers.iter().map(|server| &server.info))
     }
 }
 

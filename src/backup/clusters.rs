@@ -5,7 +5,7 @@
 //!
 //! # Members
 //!
-//! The members are those of the most advanced state among the servers' latest backups. An earlier
+//! The members are those of the most advanced backup among the servers' latest ones. An earlier
 //! backup of a server does not count, because the server may have been rolled back since. A server is
 //! retired if it is no member, or if the member with its id has another address and has backups of
 //! its own. Until then, the backups from the former address stand in for that member. A retired host
@@ -41,7 +41,7 @@ pub(crate) struct Cluster<'a> {
     pub(super) backups: Vec<&'a CatalogEntry>,
     /// The present voters and nonvoters.
     pub(crate) members: &'a [Arc<Server>],
-    /// The id of the server whose backup has supplied `members`.
+    /// The id of the most advanced server in the backup that has supplied `members`.
     pub(super) leading_id: &'a str,
     /// The backup that is furthest ahead, whether or not it is valid.
     pub(crate) most_advanced: &'a CatalogEntry,
@@ -66,7 +66,7 @@ impl<'a> Cluster<'a> {
 
     fn new(id: ClusterId, backups: Vec<&'a CatalogEntry>) -> Option<Cluster<'a>> {
         let (member_source, leading) = find_leading_server(&backups)?;
-        let members = &leading.info.configuration.as_ref()?.servers;
+        let members = &member_source.configuration()?.servers;
         let mut cluster = Cluster {
             id,
             members,
@@ -157,8 +157,8 @@ pub(crate) fn latest_members(paths: &[impl AsRef<Path>]) -> Option<Configuration
     for path in paths {
         entries.push(CatalogEntry::open(path.as_ref())?);
     }
-    let (_, leading) = find_leading_server(&Vec::from_iter(&entries))?;
-    let servers = leading.info.configuration.as_ref()?.servers.clone();
+    let (source, _) = find_leading_server(&Vec::from_iter(&entries))?;
+    let servers = source.configuration()?.servers.clone();
     Some(Configuration { servers })
 }
 

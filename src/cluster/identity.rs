@@ -1,5 +1,5 @@
-//! Decides whether two states belong to one cluster. Every command on stored state asks here, so
-//! that all give the same answer.
+//! Decides who the members of a cluster are, and whether two states belong to one cluster. Every
+//! command on stored state asks here, so that all give the same answer.
 //!
 //! Raft stores no id of a cluster, so the evidence is the members and the name of the network.
 //! Different names mean different clusters, because chains can have the same ids and addresses. A
@@ -8,7 +8,22 @@
 use std::collections::HashMap;
 
 use super::address::canonical_address;
-use crate::raft::{Configuration, Server};
+use crate::raft::{Configuration, LogId, Server};
+
+/// Returns the members according to the most up-to-date log that has any, and the last such log among
+/// equals. Each of `servers` is the id of a last entry, and the members in that log.
+///
+/// The index of a configuration cannot decide, because a deposed leader keeps a change that was never
+/// committed. Use this only within one backup or one set of disks, because `generate` resets the term.
+pub(crate) fn current_members<M>(
+    servers: impl IntoIterator<Item = (LogId, Option<M>)>,
+) -> Option<M> {
+    servers
+        .into_iter()
+        .filter_map(|(last, members)| Some((last, members?)))
+        .max_by_key(|(last, _)| *last)
+        .map(|(_, members)| members)
+}
 
 /// Returns whether both names are known, and differ.
 pub(crate) fn are_different_networks(a: Option<&str>, b: Option<&str>) -> bool {

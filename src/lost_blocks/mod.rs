@@ -18,16 +18,15 @@ mod current_server;
 use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use current_server::ChainTip;
 pub(crate) use current_server::CurrentServer;
 
 use crate::payload::{Ancestry, Fate, Head};
-use crate::raft::{Configuration, Index};
+use crate::raft::Index;
 use crate::report::{Finding, FindingId};
-use crate::state::Node;
 use crate::state::entries::{self, Entries, block_head};
+use crate::state::{Node, members_of};
 
 /// The state that takes the place of the current one.
 #[derive(Clone, Copy)]
@@ -169,7 +168,7 @@ fn fate_in_cluster(
     restored: &[Node],
     ancestry: &Ancestry,
 ) -> (Fate, Option<Head>) {
-    let members = latest_members(restored).unwrap_or_default();
+    let members = members_of(restored);
     let voter_ids: BTreeSet<&str> = members.voters().map(|voter| voter.id.as_str()).collect();
     let has_voter = restored
         .iter()
@@ -193,14 +192,6 @@ fn fate_in_cluster(
         .get(fates.len() / 2)
         .copied()
         .unwrap_or((Fate::Above, None))
-}
-
-/// Returns the members of the server with the most up-to-date log.
-pub(crate) fn latest_members<'a>(
-    nodes: impl IntoIterator<Item = &'a Node>,
-) -> Option<Arc<Configuration>> {
-    let newest = nodes.into_iter().max_by_key(|node| node.last_log_id())?;
-    Some(newest.members()?.configuration)
 }
 
 fn fate_on_server(tip: &ChainTip, restored: &Node, ancestry: &Ancestry) -> Fate {

@@ -13,9 +13,9 @@
 use std::collections::BTreeSet;
 
 use super::current_state::CurrentCluster;
-use crate::lost_blocks::{CurrentServer, latest_members};
-use crate::state::Node;
+use crate::lost_blocks::CurrentServer;
 use crate::state::entries::has_entry;
+use crate::state::{Node, members_of};
 
 /// Returns whether the `restored` servers replace the intact state of every member, and keep its
 /// members and all of its entries that carry data. The servers must be stopped.
@@ -32,10 +32,9 @@ pub(super) fn discards_only_elections(current: &CurrentCluster, restored: &[Node
         })
     });
     // A recovery changes the members without an entry.
-    let keeps_members = latest_members(replaced.iter().copied()).is_some_and(|current| {
-        let mut restored_members = restored.iter().filter_map(Node::members);
-        restored_members.any(|latest| latest.configuration.has_same_members(&current))
-    });
+    let members = members_of(replaced.iter().copied());
+    let mut restored_members = restored.iter().filter_map(Node::members);
+    let keeps_members = restored_members.any(|own| own.configuration.has_same_members(&members));
     has_every_member
         && keeps_members
         && restored.len() == replaced.len()

@@ -5,15 +5,15 @@ use std::path::Path;
 
 use super::safety_checks::apply_overrides;
 use super::{Error, PreparedRestore, RestoreOptions, RestorePlan};
+use crate::backup::NodeInfo;
 use crate::clients::{
     ClientComparison, ConcernKind, ObservedClient, find_local_clients, observe, observe_branches,
     require_answers, unknown_id_warning,
 };
-use crate::lost_blocks::latest_members;
 use crate::other_leader::{OtherLeader, find_other_leader};
 use crate::payload::Head;
 use crate::report::{FindingId, Severity};
-use crate::state::Operation;
+use crate::state::{Operation, members_of};
 use crate::verify::ancestry_with_log;
 
 /// Runs those checks that `options` ask for.
@@ -42,10 +42,7 @@ pub(super) fn run_live_checks(
 
 fn find_leader_of_restored_servers(plan: &RestorePlan) -> Option<OtherLeader> {
     // The members in the restored state are queried if the current state lists none.
-    let restored = plan
-        .nodes
-        .iter()
-        .find_map(|server| server.after.as_ref()?.configuration.as_ref());
+    let restored = NodeInfo::current_members(plan.nodes.iter().flat_map(|server| &server.after));
     find_other_leader(
         &server_directories(plan),
         restored.map_or(&[], |configuration| &configuration.servers),
@@ -103,7 +100,7 @@ fn report_concerns(prepared: &mut PreparedRestore, clients: &[ObservedClient], h
         ancestry: &ancestry_with_log(clients, head, with_head),
         head,
     };
-    let members = latest_members(restored).unwrap_or_default();
+    let members = members_of(restored);
 
     for concern in comparison.concerns() {
         let client = concern.client;

@@ -2,10 +2,9 @@
 //! log is the most up-to-date and who the members are.
 
 use std::collections::HashSet;
-use std::sync::Arc;
 
 use crate::payload::Head;
-use crate::raft::{Configuration, ConfigurationAt, Index, SnapshotMeta, StableState, Term};
+use crate::raft::{Configuration, Index, SnapshotMeta, StableState, Term};
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
 use crate::state::{Node, Store, is_ahead_of_recovery};
@@ -140,34 +139,6 @@ pub(super) fn most_up_to_date<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> 
     nodes
         .into_iter()
         .max_by_key(|node| (node.last_log_id(), !has_errors(node)))
-}
-
-/// Returns the most up-to-date server among those that have a configuration.
-///
-/// A server that lost its snapshots may have the newest entry and yet no configuration.
-pub(super) fn newest_with_configuration<'a>(
-    nodes: impl IntoIterator<Item = &'a Node>,
-) -> Option<&'a Node> {
-    most_up_to_date(
-        nodes.into_iter().filter(|node| {
-            node.log.latest_configuration.is_some() || newest_snapshot(node).is_some()
-        }),
-    )
-}
-
-/// Returns the configuration that the most up-to-date of `nodes` uses.
-pub(super) fn current_configuration<'a>(
-    nodes: impl IntoIterator<Item = &'a Node>,
-) -> Option<ConfigurationAt> {
-    newest_with_configuration(nodes).and_then(Node::members)
-}
-
-/// Returns the members according to the most up-to-date of `nodes`. The list is empty if no server
-/// has a configuration.
-pub(crate) fn members_of<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Arc<Configuration> {
-    current_configuration(nodes)
-        .map(|entry| entry.configuration)
-        .unwrap_or_default()
 }
 
 /// Returns the ids of the voters among `nodes` that can start and have readable, non-empty state.

@@ -11,14 +11,14 @@ use super::checks::{
 };
 use super::forecast::{ElectionOutcome, PendingChange, StartupForecast, reachability, sequencing};
 use super::history::ServerLogs;
-use super::node_queries::{foreign_ids, has_own_finding, members_of, without_foreign};
+use super::node_queries::{foreign_ids, has_own_finding, without_foreign};
 use super::report::possible_winners;
 use super::scan::{ClusterScan, StateLocation, scan_with_retry};
 use super::term_history::term_histories;
 use crate::payload::Release;
 use crate::raft::Configuration;
 use crate::report::{Finding, FindingId, Progress};
-use crate::state::{CheckLevel, Error, Node, ServerDirs, StateDir, Validity};
+use crate::state::{CheckLevel, Error, Node, ServerDirs, StateDir, Validity, members_of};
 
 /// A path that the caller passed, and the servers' directories that were found there.
 pub(super) struct InputPath {

@@ -12,7 +12,7 @@ use super::checks::replaced_state::ClusterPosition;
 use super::execution_clients;
 use super::forecast::{Sequencing, StartupForecast};
 use super::history::ServerLogs;
-use super::node_queries::{current_configuration, members_of, without_foreign};
+use super::node_queries::without_foreign;
 use super::preflight::{HostCheck, HostProblem};
 use super::term_history::TermHistory;
 use crate::clients::ObservedClient;
@@ -21,7 +21,7 @@ use crate::payload::Release;
 use crate::raft::{Configuration, ConfigurationAt};
 use crate::report::{Finding, FindingId, Severity, sort_by_severity};
 use crate::state::origin::is_in_backup;
-use crate::state::{Node, StateDir, read_server_networks};
+use crate::state::{Node, StateDir, current_configuration, members_of, read_server_networks};
 
 /// The result of a verification: the checked servers and the findings.
 #[derive(Debug)]

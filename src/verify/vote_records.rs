@@ -7,11 +7,9 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use super::node_queries::{
-    current_configuration, is_checked, is_known_to_have_run, last_term, most_up_to_date,
-};
+use super::node_queries::{is_checked, is_known_to_have_run, last_term, most_up_to_date};
 use crate::raft::{Configuration, Term};
-use crate::state::Node;
+use crate::state::{Node, current_configuration};
 
 /// A server's last vote. Unlike [`crate::raft::Vote`], it names the candidate by id.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -16,6 +16,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::checksum_file;
+use crate::cluster::current_members;
 use crate::durable::utc_now;
 use crate::raft::{Index, LogId, Server, SnapshotMeta, Term};
 use crate::state::Node;
@@ -367,6 +368,14 @@ impl NodeInfo {
             .map(|snapshot| snapshot.index)
             .chain(self.last_index)
             .max()
+    }
+
+    /// Returns the members of the cluster, according to the `servers` of one backup.
+    pub(crate) fn current_members<'a>(
+        servers: impl IntoIterator<Item = &'a NodeInfo>,
+    ) -> Option<&'a ConfigurationInfo> {
+        let servers = servers.into_iter();
+        current_members(servers.map(|info| (info.last_log_id(), info.configuration.as_ref())))
     }
 
     /// Returns the id of the last entry, or of the newest snapshot if that is newer.

@@ -3,6 +3,7 @@
 mod consistency;
 mod growth;
 mod head_format;
+pub(super) mod members;
 mod read;
 mod readability;
 pub(super) mod unknown_head;

@@ -6,12 +6,10 @@ use std::sync::Arc;
 use super::finding_queries::{HeadProblem, faulty_servers, head_problem};
 use crate::payload::{Fault, Release};
 use crate::raft::{Configuration, Server, Suffrage, Term};
-use crate::state::Node;
+use crate::state::{Node, current_configuration};
 use crate::verify::Report;
 use crate::verify::forecast::{Capabilities, UnreachableMember};
-use crate::verify::node_queries::{
-    current_configuration, current_term, has_known_stores, is_checked, is_voter, node_ids,
-};
+use crate::verify::node_queries::{current_term, has_known_stores, is_checked, is_voter, node_ids};
 
 /// The cluster as its disks show it, assuming that the problems of the hosts have been fixed.
 pub(super) struct ClusterModel<'a> {

@@ -4,11 +4,11 @@ use super::cluster_model::deposes_leaders;
 use super::finding_queries::{HeadProblem, faulty_servers, head_problem, servers_with_state_error};
 use crate::raft::Term;
 use crate::report::{Category, FindingId};
-use crate::state::Node;
+use crate::state::{Node, members_of};
 use crate::verify::Report;
 use crate::verify::forecast::Capabilities;
 use crate::verify::forecast::reachability::find_unreachable_members;
-use crate::verify::node_queries::{has_own_finding, is_voter, last_term, members_of, node_ids};
+use crate::verify::node_queries::{has_own_finding, is_voter, last_term, node_ids};
 
 /// Where a recovery must take its unsafe head from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -6,12 +6,11 @@ use super::finding_queries::{has_error, has_severity, servers_with_finding};
 use super::recovery::salvageable_servers;
 use super::search::Remedy;
 use crate::report::{FindingId, Severity};
-use crate::state::Node;
+use crate::state::{Node, current_configuration};
 use crate::verify::checks::forks::{renamed_servers, stored_configurations};
 use crate::verify::checks::go_tool;
 use crate::verify::node_queries::{
-    current_configuration, has_run_since_recovery, is_known_to_have_run, is_voter, latest_head,
-    node_ids,
+    has_run_since_recovery, is_known_to_have_run, is_voter, latest_head, node_ids,
 };
 
 impl ClusterModel<'_> {

@@ -6,15 +6,15 @@
 use std::collections::BTreeMap;
 
 use super::log_matching::read_content_hash;
-use crate::cluster::canonical_address;
+use crate::cluster::{canonical_address, current_members};
 use crate::raft::{Configuration, Index, LogId, LogType, Server, Term};
 use crate::report::{Finding, FindingId};
 use crate::state::entries::Entries;
-use crate::state::{Node, epoch_offset};
+use crate::state::{Node, epoch_offset, members_of};
 use crate::verify::history::{ServerLog, ServerLogs};
 use crate::verify::log_reread::map_entries;
 use crate::verify::majority::{LogOutline, StoredEntries};
-use crate::verify::node_queries::{is_voter, last_index, members_of, node_ids};
+use crate::verify::node_queries::{is_voter, last_index, node_ids};
 
 /// The last block of a log is searched for among this many of its last entries.
 const LAST_BLOCK_SEARCH_LEN: u64 = 1000;
@@ -120,10 +120,8 @@ impl<'a> CommittedEntry<'a> {
     /// Returns the last entry that all voters among `holders` have, if they are a quorum. All of
     /// these logs must end in the same term.
     fn find_in_term(mut holders: Vec<KnownLog<'a>>) -> Option<CommittedEntry<'a>> {
-        let (_, members) = holders
-            .iter()
-            .filter_map(|&(server, log)| Some((log.last, server.members.as_ref()?)))
-            .max_by_key(|(last, _)| *last)?;
+        let logs = holders.iter();
+        let members = current_members(logs.map(|&(own, log)| (log.last, own.members.as_ref())))?;
         holders.retain(|(server, _)| is_voter(members, server.id));
         if holders.len() < members.quorum() {
             return None;

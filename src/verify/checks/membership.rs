@@ -5,9 +5,9 @@ use std::sync::Arc;
 use super::wording::describe_member_difference;
 use crate::raft::{Configuration, ConfigurationAt, Server, Suffrage};
 use crate::report::{Finding, FindingId};
-use crate::state::Node;
+use crate::state::{Node, current_configuration};
 use crate::verify::history::ServerLogs;
-use crate::verify::node_queries::{current_configuration, is_voter, newest_snapshot};
+use crate::verify::node_queries::{is_voter, newest_snapshot};
 
 /// Warns about an even number of voters. The last voter raises the quorum, but not the fault
 /// tolerance.

@@ -10,10 +10,8 @@ use std::collections::HashSet;
 use super::wording::servers_with_verb;
 use crate::raft::ConfigurationAt;
 use crate::report::{Finding, FindingId, Severity};
-use crate::state::Node;
-use crate::verify::node_queries::{
-    is_voter, last_index, members_of, newest_with_configuration, usable_voters,
-};
+use crate::state::{Node, members_of, newest_with_configuration};
+use crate::verify::node_queries::{is_voter, last_index, usable_voters};
 
 /// At most this many unchecked members get a finding of their own. The rest are counted.
 const MAX_NAMED_MEMBERS: usize = 100;

@@ -6,8 +6,8 @@
 use crate::payload::Ancestry;
 use crate::raft::SnapshotMeta;
 use crate::report::{Finding, FindingId};
-use crate::state::{Node, epoch_offset};
-use crate::verify::node_queries::{members_of, most_up_to_date, newest_snapshot, unsafe_head};
+use crate::state::{Node, epoch_offset, members_of};
+use crate::verify::node_queries::{most_up_to_date, newest_snapshot, unsafe_head};
 use crate::verify::vote_records::stored_vote;
 
 /// The part of a server's unused state that is the same for all servers of a plan.

@@ -8,15 +8,13 @@
 use super::wording::servers_with_verb;
 use crate::raft::{Configuration, Index, LogId};
 use crate::report::{Finding, FindingId};
-use crate::state::Node;
 use crate::state::entries::Entries;
 use crate::state::origin::copy_mark::restored_from_running;
+use crate::state::{Node, current_configuration};
 use crate::verify::history::ServerLogs;
 use crate::verify::log_reread::map_entries;
 use crate::verify::majority::{Claim, LogOutline, OutlinedServer, Violation, find_violations};
-use crate::verify::node_queries::{
-    current_configuration, is_voter, last_index, most_up_to_date, usable_voters,
-};
+use crate::verify::node_queries::{is_voter, last_index, most_up_to_date, usable_voters};
 
 /// The servers that are checked for a rollback.
 pub(crate) struct RollbackCheck<'a> {

@@ -5,10 +5,10 @@
 //! server that has run, and the disk alone cannot tell these cases apart.
 
 use crate::report::{Finding, FindingId};
-use crate::state::Node;
+use crate::state::{Node, members_of};
 use crate::verify::node_queries::{
-    current_term, has_run_since_recovery, is_checked, is_known_to_have_run, members_of,
-    most_up_to_date, start_with_same_configuration, usable_voters,
+    current_term, has_run_since_recovery, is_checked, is_known_to_have_run, most_up_to_date,
+    start_with_same_configuration, usable_voters,
 };
 use crate::verify::vote_records::cast_vote;
 

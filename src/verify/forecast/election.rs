@@ -11,9 +11,9 @@ use super::capability::Capabilities;
 use super::reachability::UnreachableMember;
 use crate::cluster::canonical_address;
 use crate::raft::{Configuration, ConfigurationAt, Index, LogId, Server};
-use crate::state::Node;
+use crate::state::{Node, members_of};
 use crate::verify::history::{ServerLog, ServerLogs};
-use crate::verify::node_queries::{find_node, is_checked, is_voter, members_of, usable_voters};
+use crate::verify::node_queries::{find_node, is_checked, is_voter, usable_voters};
 use crate::verify::vote_records::{past_leaders, stored_vote};
 
 /// The predicted outcome of the next election.

@@ -24,12 +24,12 @@ pub use sequencing::Sequencing;
 use self::capability::ClientPosition;
 use self::election::{InferredLogs, forecast_election, infer_unchecked_logs};
 use super::history::ServerLogs;
-use super::node_queries::{members_of, unsafe_head};
+use super::node_queries::unsafe_head;
 use crate::clients::ClientFit;
 use crate::payload::{Head, Release};
 use crate::raft::Configuration;
 use crate::report::{Finding, FindingId, Severity};
-use crate::state::Node;
+use crate::state::{Node, members_of};
 
 /// The predicted behavior of op-conductor when it starts on the checked state.
 #[derive(Debug, Clone, PartialEq, Eq)]

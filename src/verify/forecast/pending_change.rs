@@ -7,10 +7,9 @@
 use super::capability::Capabilities;
 use crate::raft::{Configuration, ConfigurationAt, Index, Server};
 use crate::report::{Finding, FindingId};
+use crate::state::newest_with_configuration;
 use crate::verify::history::{ServerLog, ServerLogs};
-use crate::verify::node_queries::{
-    last_index, newest_snapshot, newest_with_configuration, usable_voters,
-};
+use crate::verify::node_queries::{last_index, newest_snapshot, usable_voters};
 
 /// A membership change that is not known to be committed. The checked servers were a quorum before
 /// it, and are none after it.

@@ -7,12 +7,11 @@ use std::collections::BTreeMap;
 
 use super::checks::permissions::{self, User};
 use super::forecast::VolumeFault;
-use super::node_queries::members_of;
 use crate::durable::{IoError, Volume};
 use crate::host::{ConductorProcess, DatabaseLock};
 use crate::raft::Configuration;
 use crate::report::{Finding, FindingId, Severity};
-use crate::state::{Growth, Node};
+use crate::state::{Growth, Node, members_of};
 
 /// The state of each server's database locks, by server id.
 pub(crate) type DatabaseLocks = BTreeMap<String, DatabaseLock>;

@@ -53,6 +53,22 @@ fn process_that_holds_a_deleted_database_open_is_refused_and_named() {
 }
 
 #[test]
+fn voters_of_a_later_generation_count_although_its_term_is_lower() {
+    let old = Cluster::new();
+    let current = Cluster::new();
+    for id in ["a", "b", "c"] {
+        old.server(id, 9, &["a", "b", "c"], &[(9, block(100))]);
+        current.server(id, 2, &["a", "b", "c", "d"], &block_chain(1));
+    }
+    let backups = temp_dir();
+    let backup = back_up(old.path(), backups.path(), &[]);
+
+    let output = restore(&backup, current.path(), &["--dry-run", "--json"]).expect_exit(1);
+    let refused_by = output.json()["plan"]["refused_by"].to_string();
+    assert!(refused_by.contains(PARTIAL_RESTORE), "{output}");
+}
+
+#[test]
 fn refusal_for_a_running_server_never_suggests_allow() {
     let fixture = Fixture::new();
     let _locks = lock(&[StateDir::new(fixture.state.join("b"))], Duration::ZERO).unwrap();

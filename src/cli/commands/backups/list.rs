@@ -226,12 +226,7 @@ fn backup_row(entry: &CatalogEntry, now: Timestamp) -> Vec<String> {
         .nodes
         .iter()
         .filter_map(|node| node.info.unsafe_head.as_ref());
-    let configurations = backup
-        .nodes
-        .iter()
-        .filter_map(|node| node.info.configuration.as_ref());
-    let latest_configuration = configurations.max_by_key(|configuration| configuration.index);
-    let server_count = match latest_configuration {
+    let server_count = match entry.configuration() {
         Some(configuration) => format!("{}/{}", backup.nodes.len(), configuration.servers.len()),
         None if backup.nodes.is_empty() => "-".to_owned(),
         None => backup.nodes.len().to_string(),

@@ -9,8 +9,8 @@ use crate::cli::render::text::name_list;
 use crate::cli::render::verbosity::Verbosity;
 use crate::cli::repair::{VerifyCommand, plan_for_empty_directory};
 use crate::state::origin::has_backup_name;
-use crate::state::{self, CheckLevel, Node, ServerDirs, StateDir, is_empty_dir};
-use crate::verify::{has_staging_directory, members_of};
+use crate::state::{self, CheckLevel, Node, ServerDirs, StateDir, is_empty_dir, members_of};
+use crate::verify::has_staging_directory;
 
 /// Number of directory levels below a path without state that are searched for state.
 const MAX_SEARCH_DEPTH: u32 = 3;

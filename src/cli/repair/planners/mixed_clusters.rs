@@ -12,8 +12,8 @@ use crate::cli::repair::step::{self, MoveReason, RenamedFields, RepairStep, Stop
 use crate::cli::repair::{RepairContext, RepairPlan, condition};
 use crate::raft::Server;
 use crate::report::FindingId;
-use crate::state::Node;
-use crate::verify::{Continuation, latest_head, members_of};
+use crate::state::{Node, members_of};
+use crate::verify::{Continuation, latest_head};
 
 /// The position of a block in the chain. Blocks are ordered by time first, because the numbers of
 /// different chains are not comparable.

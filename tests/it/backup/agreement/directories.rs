@@ -87,6 +87,17 @@ pub(super) const DIRECTORIES: &[Directory] = &[
         overdue: "c",
     },
     Directory {
+        name: "a deposed leader has a member that never joined",
+        build: |uploads, site| {
+            let deposed = site.depose_while_adding("c", "d");
+            site.run_until(-4);
+            uploads.add(-4, &[site.disk("a"), site.disk("b"), deposed]);
+        },
+        head_hour: Some(-4),
+        members: "abc",
+        overdue: "c",
+    },
+    Directory {
         name: "a retired site uploads last",
         build: |uploads, site| {
             let retired = site.recover_at("two");

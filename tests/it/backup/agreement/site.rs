@@ -236,6 +236,18 @@ impl Site {
         retired
     }
 
+    /// Lets the leader `id` append a new member while it is cut off, and the others elect another
+    /// leader. Returns the disk of the deposed leader.
+    pub(super) fn depose_while_adding(&mut self, id: &str, new_id: &str) -> Disk {
+        let committed = self.state.clone();
+        self.add(new_id, committed.cluster, Suffrage::Voter);
+        let deposed = self.disk(id);
+        self.state = committed;
+        self.state.term += 1;
+        self.append(noop());
+        deposed
+    }
+
     /// Recovers the cluster with the hosts of the site `name`, and returns the former disks.
     pub(super) fn recover_at(&mut self, name: &'static str) -> Vec<Disk> {
         let former = self.disks();

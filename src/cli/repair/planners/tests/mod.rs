@@ -12,9 +12,9 @@ use super::{drain, plan_state_repair};
 use crate::cli::repair::step::{RepairStep, ServerDir};
 use crate::cli::repair::{Invocation, RepairContext, RepairPlan};
 use crate::raft::Configuration;
-use crate::state::Node;
+use crate::state::{Node, members_of};
 use crate::verify::tests::{empty_node, report_with, used_nodes};
-use crate::verify::{Repair, Report, members_of};
+use crate::verify::{Repair, Report};
 
 /// The facts from which a test plans its steps.
 struct Fixture<'a> {
