@@ -1,7 +1,7 @@
 //! The file `cluster.json`, which records what was generated.
 //!
 //! It is stored beside the servers' directories. Raft does not read it, but `verify` compares the
-//! state with it.
+//! state with it. For state that was not generated, the file may have only the network's name.
 
 use std::sync::Arc;
 
@@ -108,5 +108,28 @@ impl ClusterFile {
             ..other.clone()
         };
         *self == other_with_own_version
+    }
+}
+
+/// The content of a cluster.json that only names the network.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct NameOnlyFile {
+    pub(crate) network: String,
+}
+
+impl NameOnlyFile {
+    /// Decodes the file from UTF-8 or UTF-16, or returns `None` if it is not an object with only a name.
+    pub(crate) fn decode(bytes: &[u8]) -> Option<NameOnlyFile> {
+        let text = decode_text(bytes).ok()?;
+        let file: NameOnlyFile = serde_json::from_str(&text).ok()?;
+        // serde also reads a struct from an array.
+        let is_object = text.trim_start().starts_with('{');
+        (is_object && !file.network.trim().is_empty()).then_some(file)
+    }
+
+    /// Encodes the file as indented JSON.
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        format!("{:#}\n", serde_json::json!(self)).into_bytes()
     }
 }

@@ -88,6 +88,14 @@ pub(super) fn compare_cluster_file(
         {
             Ok(Comparison::Identical)
         }
+        // A file with only a name stays if the plan has none, and is completed if the plan has the same.
+        Ok(StoredClusterFile::NameOnly(name)) => Ok(
+            match accepted.iter().find_map(|file| file.network.as_ref()) {
+                None => Comparison::Identical,
+                Some(planned) if *planned == name => Comparison::Incomplete,
+                Some(_) => Comparison::Different(vec![path.to_owned()]),
+            },
+        ),
         Err(error) if error.source.kind() != ErrorKind::InvalidInput => {
             Err(dir::Error::Io(error).into())
         }

@@ -6,7 +6,7 @@ use std::path::Path;
 use super::Error;
 use super::destination::Destinations;
 use crate::backup::Manifest;
-use crate::cluster::are_different_networks;
+use crate::cluster::{NameOnlyFile, are_different_networks};
 use crate::durable::IoError;
 use crate::report::{Finding, FindingId};
 use crate::state::{CLUSTER_FILE, StoredClusterFile, read_cluster_file};
@@ -42,11 +42,14 @@ pub(super) fn check_same_network(restored: Option<&str>, current: &[String]) -> 
 /// name or none. `generate --if-absent` would otherwise refuse the restored state of a renamed chain.
 pub(super) fn keep_network(root: &Path, network: &str) -> Result<(), Error> {
     let path = root.join(CLUSTER_FILE);
-    if let StoredClusterFile::Valid(mut file) = read_cluster_file(&path)?
-        && file.network.as_deref() != Some(network)
-    {
-        file.network = Some(network.to_owned());
-        fs::write(&path, file.encode()).map_err(IoError::context("writing", &path))?;
-    }
-    Ok(())
+    let network = network.to_owned();
+    let bytes = match read_cluster_file(&path)? {
+        StoredClusterFile::Valid(mut file) if file.network.as_ref() != Some(&network) => {
+            file.network = Some(network);
+            file.encode()
+        }
+        StoredClusterFile::NameOnly(name) if name != network => NameOnlyFile { network }.encode(),
+        _ => return Ok(()),
+    };
+    Ok(fs::write(&path, bytes).map_err(IoError::context("writing", &path))?)
 }

@@ -142,7 +142,7 @@ impl Rename {
     /// Changes the names in the `cluster.json` of the staging directory `root`.
     pub(super) fn rewrite_cluster_file(&self, root: &Path) -> Result<(), Error> {
         let path = root.join(CLUSTER_FILE);
-        // An invalid file stays as it is, because no state is ever compared with it.
+        // Any other file stays as it is, because no state is ever compared with it.
         let StoredClusterFile::Valid(mut file) = read_cluster_file(&path)? else {
             return Ok(());
         };

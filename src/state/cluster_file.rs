@@ -3,7 +3,7 @@
 use std::path::Path;
 
 pub(crate) use crate::cluster::CLUSTER_FILE;
-use crate::cluster::ClusterFile;
+use crate::cluster::{ClusterFile, NameOnlyFile};
 use crate::durable::{IoError, ReadError, read_file};
 
 /// Maximum length of cluster.json. A file for 10,000 servers with the longest names is shorter.
@@ -16,6 +16,8 @@ pub(crate) enum StoredClusterFile {
     /// The file is malformed or too large, for the given reason.
     Invalid(String),
     Valid(ClusterFile),
+    /// The file has only this name of a network.
+    NameOnly(String),
 }
 
 /// Reads the cluster.json at `path`. Only an I/O error is an error.
@@ -26,6 +28,9 @@ pub(crate) fn read_cluster_file(path: &Path) -> Result<StoredClusterFile, IoErro
         Err(ReadError::Io(error)) => return Err(error),
         Err(too_large) => return Ok(StoredClusterFile::Invalid(too_large.to_string())),
     };
+    if let Some(file) = NameOnlyFile::decode(&bytes) {
+        return Ok(StoredClusterFile::NameOnly(file.network));
+    }
     Ok(match ClusterFile::decode(&bytes) {
         Ok(file) => StoredClusterFile::Valid(file),
         Err(error) => StoredClusterFile::Invalid(error.to_string()),
@@ -57,6 +62,15 @@ mod tests {
         fs::write(&path, "[]").unwrap();
         let reason = rejection_reason(&path);
         assert!(reason.contains("line 1"), "{reason}");
+
+        for content in [
+            r#"["one"]"#,
+            r#"{"network": " "}"#,
+            r#"{"network": "one", "leader": "a"}"#,
+        ] {
+            fs::write(&path, content).unwrap();
+            rejection_reason(&path);
+        }
 
         File::create(&path)
             .unwrap()

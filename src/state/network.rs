@@ -4,10 +4,10 @@
 //! Raft stores no such name, and chains can have the same ids and addresses, so only that file tells
 //! their state apart.
 //!
-//! The file applies to a server if it lists that server, or a member that the server knows. A
-//! server of another cluster that shares the storage directory therefore has no name. Addresses are
-//! not compared, because they can change. The file is not Raft state, so an unreadable or invalid
-//! file only means that there is no name.
+//! A file with only the name applies to every server beside it. Any other file applies to a server if
+//! it lists that server, or a member that the server knows. A server of another cluster that shares the
+//! storage directory then has no name. Addresses are not compared, because they can change. The file
+//! is not Raft state, so an unreadable or invalid file only means that there is no name.
 
 use std::collections::{HashMap, HashSet};
 use std::path::{Path, PathBuf};
@@ -16,33 +16,34 @@ use super::cluster_file::{CLUSTER_FILE, StoredClusterFile, read_cluster_file};
 use super::dir::parent_and_name;
 use super::{Node, ReplacementTargets, RootKind};
 
-/// The name in a `cluster.json`, and the ids of the servers that the file lists.
+/// The name in a `cluster.json`, and the ids of the servers if the file lists them.
 struct NetworkRecord {
     name: String,
-    ids: HashSet<String>,
+    ids: Option<HashSet<String>>,
 }
 
 impl NetworkRecord {
     fn read(storage_dir: &Path) -> Option<NetworkRecord> {
-        let path = storage_dir.join(CLUSTER_FILE);
-        let Ok(StoredClusterFile::Valid(file)) = read_cluster_file(&path) else {
-            return None;
-        };
-        Some(NetworkRecord {
-            name: file.network?,
-            ids: HashSet::from_iter(file.servers.iter().map(|server| server.id.clone())),
-        })
+        match read_cluster_file(&storage_dir.join(CLUSTER_FILE)).ok()? {
+            StoredClusterFile::Valid(file) => Some(NetworkRecord {
+                name: file.network?,
+                ids: Some(file.servers.iter().map(|own| own.id.clone()).collect()),
+            }),
+            StoredClusterFile::NameOnly(name) => Some(NetworkRecord { name, ids: None }),
+            StoredClusterFile::Missing | StoredClusterFile::Invalid(_) => None,
+        }
     }
 
-    fn lists_any<'a>(&self, ids: impl IntoIterator<Item = &'a str>) -> bool {
-        ids.into_iter().any(|id| self.ids.contains(id))
+    fn covers_any<'a>(&self, ids: impl IntoIterator<Item = &'a str>) -> bool {
+        let listed = self.ids.as_ref();
+        listed.is_none_or(|listed| ids.into_iter().any(|id| listed.contains(id)))
     }
 
     fn applies_to(&self, node: &Node) -> bool {
-        self.ids.contains(&node.id)
+        self.covers_any([node.id.as_str()])
             || node.members().is_some_and(|latest| {
                 let members = latest.configuration.servers.iter();
-                self.lists_any(members.map(|member| member.id.as_str()))
+                self.covers_any(members.map(|member| member.id.as_str()))
             })
     }
 }
@@ -53,7 +54,7 @@ pub(crate) fn read_network<'a>(
     ids: impl IntoIterator<Item = &'a str>,
 ) -> Option<String> {
     let record = NetworkRecord::read(storage_dir)?;
-    record.lists_any(ids).then_some(record.name)
+    record.covers_any(ids).then_some(record.name)
 }
 
 impl ReplacementTargets {

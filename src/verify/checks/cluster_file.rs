@@ -21,7 +21,7 @@ pub(crate) fn check(
     }
     let mut findings = Vec::new();
     match stored_file {
-        StoredClusterFile::Missing => {}
+        StoredClusterFile::Missing | StoredClusterFile::NameOnly(_) => {}
         StoredClusterFile::Invalid(reason) => {
             let message =
                 format!("the file is invalid, so the state was not compared with it: {reason}");
@@ -120,7 +120,10 @@ fn check_initial_members(file: &ClusterFile, nodes: &[Node]) -> Vec<Finding> {
         );
         Finding::error(FindingId::ForeignState, message)
             .in_file(CLUSTER_FILE)
-            .hint("if `status` shows your cluster, move the file away. op-conductor ignores it")
+            .hint(
+                "if `status` shows your cluster, move the file away, or keep only its key `network`. \
+                 op-conductor ignores the file",
+            )
     } else {
         let message =
             format!("{difference}, so the state and that file belong to different clusters");

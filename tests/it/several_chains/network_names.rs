@@ -6,7 +6,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::{NODES, generate, twin_chains, unrelated_chains};
-use crate::common::assert_matches_schema;
+use crate::common::{assert_matches_schema, temp_dir};
 use crate::fixtures::command_line::run_line;
 use crate::fixtures::files::{copy_dir, first_path_in};
 
@@ -57,6 +57,40 @@ fn state_and_its_backups_show_the_network() {
         run_line(dir, "verify unnamed --json").json().get("network"),
         None
     );
+}
+
+#[test]
+fn file_with_only_the_name_protects_state_like_a_complete_one() {
+    let chains = twin_chains();
+    let dir = chains.path();
+    for (state, name) in [("one", "first"), ("two", "second")] {
+        let content = json!({ "network": name }).to_string();
+        fs::write(dir.join(state).join("cluster.json"), content).unwrap();
+    }
+    for state in ["one", "one/b"] {
+        let report = run_line(dir, &format!("verify {state} --json")).expect_exit(0);
+        assert_eq!(report.json()["network"], "first");
+        assert!(!report.stdout.contains("CLUSTER-009"), "{report}");
+    }
+
+    run_line(dir, "backup one backups").expect_exit(0);
+    let refused = run_line(dir, "restore backups two --yes --json").expect_exit(1);
+    assert_eq!(refused.json()["plan"]["refused_by"], json!(["GUARD-014"]));
+    run_line(dir, "restore backups two --yes --allow GUARD-014").expect_exit(0);
+    assert_eq!(recorded_network(&dir.join("two")), "second");
+    run_line(dir, "restore backups new --yes").expect_exit(0);
+    assert_eq!(recorded_network(&dir.join("new")), "first");
+}
+
+#[test]
+fn generate_keeps_the_name_of_an_otherwise_empty_directory() {
+    for (flag, exit_code) in [("", 0), ("--network one", 0), ("--network two", 1)] {
+        let dir = temp_dir();
+        fs::write(dir.path().join("cluster.json"), r#"{"network": "one"}"#).unwrap();
+        let line = format!("generate --nodes {NODES} --initial-leader a --output-dir . {flag}");
+        run_line(dir.path(), line.trim()).expect_exit(exit_code);
+        assert_eq!(recorded_network(dir.path()), "one", "{flag}");
+    }
 }
 
 #[test]

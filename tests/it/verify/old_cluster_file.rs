@@ -111,9 +111,28 @@ fn restore_removes_the_outdated_file_and_undo_brings_it_back() {
 }
 
 #[test]
+fn restore_keeps_only_the_name_of_the_outdated_file() {
+    let dir = backup_and_later_file(ABC, "old");
+    let file = dir.path().join("state/cluster.json");
+    set_network(&file, Some("mainnet"));
+    let content = fs::read(&file).unwrap();
+
+    let restored = run_line(dir.path(), "restore backups state --force").expect_exit(0);
+    assert!(restored.stdout.contains("CLUSTER-009"), "{restored}");
+    let backup = run_line(dir.path(), "backup state later --json").expect_exit(0);
+    assert_eq!(backup.json()["manifest"]["network"], "mainnet");
+    run_line(dir.path(), "restore later copy --force").expect_exit(0);
+
+    let (_, point) = restored.stdout.split_once(" undo state ").unwrap();
+    run_line(dir.path(), &format!("undo state {} --force", point.trim())).expect_exit(0);
+    assert_eq!(fs::read(&file).unwrap(), content);
+}
+
+#[test]
 fn restore_warns_about_an_outdated_file_that_must_stay() {
     let cases = [
-        (Some("mainnet"), false, "old", ""),
+        (Some("mainnet"), true, "old", ""),
+        (Some("mainnet"), false, "old", "--node b --allow GUARD-005"),
         (None, true, "old", ""),
         (None, false, "old", "--node b --allow GUARD-005"),
         (None, false, "old/b", "--allow GUARD-005"),
