@@ -14,8 +14,8 @@ use super::clusters::{Cluster, assign_clusters};
 use super::error::Error;
 use super::info::BackupInfo;
 use super::names::{find_backup_names, holds_live_state, time_from_name};
-use crate::raft::Configuration;
-use crate::state::{CheckLevel, Node, ServerDirs};
+use crate::cluster::common_network;
+use crate::state::{CheckLevel, Node, ServerDirs, members_of, read_server_networks};
 
 /// The backups in one directory.
 #[derive(Debug)]
@@ -62,9 +62,7 @@ impl Catalog {
     /// Returns the names of the networks that the backups record.
     pub(crate) fn networks(&self) -> BTreeSet<&str> {
         let entries = self.entries.iter();
-        entries
-            .filter_map(|entry| entry.info.network.as_deref())
-            .collect()
+        entries.filter_map(CatalogEntry::network).collect()
     }
 
     /// Returns the latest backup that is neither empty nor retired, whether or not it is valid. If
@@ -114,24 +112,20 @@ impl Catalog {
                 names: latest_names.collect(),
             });
         }
-        if let Some(members) = destination.and_then(read_members)
-            && let Some(own) = clusters
-                .iter()
-                .position(|cluster| cluster.shares_member_with(&members))
-        {
-            clusters.swap(0, own);
-        } else if !clusters[1..]
+        let labels = Vec::from_iter(clusters.iter().map(|cluster| cluster.label.clone()));
+        let excluded = destination
+            .map(|directory| exclude_other_clusters(&mut clusters, directory))
+            .unwrap_or_default();
+        if !clusters[1..]
             .iter()
             .all(|other| clusters[0].is_later_than(other))
         {
-            let addresses = clusters
-                .iter()
-                .map(|cluster| cluster.first_address().to_owned());
             return Err(Error::AmbiguousCluster {
                 path: self.directory.clone(),
-                backups: latest_names.zip(addresses).collect(),
+                backups: latest_names.zip(labels).collect(),
             });
         }
+        clusters.extend(excluded);
         Ok(clusters)
     }
 
@@ -165,15 +159,27 @@ impl Catalog {
     }
 }
 
-/// Returns the members that the state in `directory` lists. Unreadable state is left to the safety
-/// checks of the caller.
-fn read_members(directory: &Path) -> Option<Configuration> {
-    let servers = ServerDirs::find(directory).ok()?;
-    let latest = servers
-        .dirs()
-        .iter()
-        .find_map(|dir| Node::load(dir, CheckLevel::Content).ok()?.members())?;
-    Some(Configuration::clone(&latest.configuration))
+/// Removes and returns the clusters to which the state in `directory` does not belong, unless it belongs
+/// to none. Unreadable state is left to the safety checks of the caller.
+fn exclude_other_clusters<'a>(
+    clusters: &mut Vec<Cluster<'a>>,
+    directory: &Path,
+) -> Vec<Cluster<'a>> {
+    let servers = ServerDirs::find(directory);
+    let dirs = servers.iter().flat_map(ServerDirs::dirs);
+    let nodes = Vec::from_iter(dirs.filter_map(|dir| Node::load(dir, CheckLevel::Content).ok()));
+    let members = members_of(&nodes);
+    let network = common_network(read_server_networks(&nodes).iter().flatten());
+
+    let mut others: Vec<_> = clusters
+        .extract_if(.., |cluster| {
+            !cluster.includes(&members, network.as_deref())
+        })
+        .collect();
+    if clusters.is_empty() {
+        clusters.append(&mut others);
+    }
+    others
 }
 
 /// Marks the servers that have no log, or that have no block although another of their backups has

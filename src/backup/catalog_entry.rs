@@ -59,7 +59,12 @@ pub(super) enum ManifestStatus {
 
 /// Identifies a cluster within one catalog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) struct ClusterId(pub(super) usize);
+pub(super) struct ClusterId {
+    /// The number of the group of backups that have common members.
+    pub(super) by_members: usize,
+    /// The number of the network within that group. A lower number has a later backup.
+    pub(super) by_network: usize,
+}
 
 impl CatalogEntry {
     /// Describes a backup outside any catalog. Returns `None` if it cannot be opened.
@@ -235,6 +240,16 @@ impl CatalogEntry {
             .flat_map(|configuration| &configuration.servers)
             .filter(|server| server.suffrage == Suffrage::Voter)
             .map(|server| server.id.as_str())
+    }
+
+    /// Returns the name of the network, if the manifest records one.
+    pub(super) fn network(&self) -> Option<&str> {
+        self.info.network.as_deref()
+    }
+
+    /// Returns [`ClusterId::by_members`], or `None` if no configuration is known.
+    pub(super) fn member_group(&self) -> Option<usize> {
+        Some(self.cluster?.by_members)
     }
 
     /// Returns the members of the backup's cluster.

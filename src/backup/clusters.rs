@@ -15,7 +15,7 @@
 //!
 //! The later cluster has the later unsafe head or, if the heads are equal, the higher term. A cluster
 //! that was rebuilt with `generate` therefore looks older than the retired one until a backup has one
-//! of its new blocks in a known format.
+//! of its new blocks in a known format. If only the names differ, the later name counts.
 //!
 //! If the heads are different blocks with the same number and timestamp, the clusters are unordered,
 //! and the operator must choose. The head with the lower term may be an uncommitted block of a
@@ -29,7 +29,8 @@ use std::sync::Arc;
 use super::advancement::most_advanced;
 use super::catalog_entry::{CatalogEntry, ClusterId, ManifestStatus};
 use super::manifest::NodeEntry;
-use crate::cluster::{canonical_address, have_common_member};
+use super::networks::number_networks;
+use crate::cluster::{are_different_networks, canonical_address, have_common_member};
 use crate::raft::{Configuration, Server};
 use crate::report::group_by_key;
 
@@ -39,6 +40,11 @@ pub(crate) struct Cluster<'a> {
     pub(super) id: ClusterId,
     /// The backups that are not empty, newest first. There is at least one.
     pub(super) backups: Vec<&'a CatalogEntry>,
+    /// The name of the network in the latest backup that has one.
+    pub(crate) network: Option<&'a str>,
+    /// How messages and metrics name the cluster: by the address of its first member, and also by its
+    /// network if the members do not distinguish it.
+    pub(super) label: String,
     /// The present voters and nonvoters.
     pub(crate) members: &'a [Arc<Server>],
     /// The id of the most advanced server in the backup that has supplied `members`.
@@ -58,10 +64,24 @@ impl<'a> Cluster<'a> {
     /// backup comes first.
     pub(super) fn find_all(entries: &'a [CatalogEntry]) -> Vec<Cluster<'a>> {
         let with_state = entries.iter().rev().filter(|entry| !entry.is_empty(None));
-        group_by_key(with_state.filter_map(|entry| Some((entry.cluster?, entry))))
+        let groups = group_by_key(with_state.filter_map(|entry| Some((entry.cluster?, entry))));
+        let split_groups: HashSet<usize> = groups
+            .iter()
+            .filter_map(|(id, _)| (id.by_network > 0).then_some(id.by_members))
+            .collect();
+        let mut clusters = Vec::new();
+        for mut cluster in groups
             .into_iter()
-            .filter_map(|(id, backups)| Cluster::new(id, backups))
-            .collect()
+            .filter_map(|(id, own)| Cluster::new(id, own))
+        {
+            if let Some(network) = cluster.network
+                && split_groups.contains(&cluster.id.by_members)
+            {
+                cluster.label = format!("{network} at {}", cluster.label);
+            }
+            clusters.push(cluster);
+        }
+        clusters
     }
 
     fn new(id: ClusterId, backups: Vec<&'a CatalogEntry>) -> Option<Cluster<'a>> {
@@ -69,6 +89,11 @@ impl<'a> Cluster<'a> {
         let members = &member_source.configuration()?.servers;
         let mut cluster = Cluster {
             id,
+            network: backups.iter().find_map(|entry| entry.network()),
+            label: members
+                .first()
+                .map_or("", |first| &first.address)
+                .to_owned(),
             members,
             leading_id: &leading.id,
             most_advanced: *most_advanced(&backups, |entry| entry.advancement(None))?,
@@ -98,11 +123,6 @@ impl<'a> Cluster<'a> {
             .unwrap_or(self.member_source)
     }
 
-    /// Returns the address of the first member, by which messages name the cluster.
-    pub(super) fn first_address(&self) -> &'a str {
-        self.members.first().map_or("", |member| &member.address)
-    }
-
     /// Returns whether `server`, from one of the cluster's backups, was removed or replaced.
     pub(super) fn is_retired(&self, server: &NodeEntry) -> bool {
         let id = server.id.as_str();
@@ -124,15 +144,14 @@ impl<'a> Cluster<'a> {
         present.is_some() && server.own_address().map(canonical_address).as_ref() == present
     }
 
-    /// Returns whether the cluster has, or once had, one of `members`.
-    pub(super) fn shares_member_with(&self, members: &Configuration) -> bool {
-        let mut configurations = self
-            .backups
-            .iter()
-            .filter_map(|entry| entry.configuration());
-        configurations.any(|own| {
-            let servers = own.servers.clone();
-            have_common_member(&Configuration { servers }, members)
+    /// Returns whether state with these `members` and this `network` belongs to the cluster.
+    pub(super) fn includes(&self, members: &Configuration, network: Option<&str>) -> bool {
+        self.backups.iter().any(|entry| {
+            !are_different_networks(entry.network().or(self.network), network)
+                && entry.configuration().is_some_and(|own| {
+                    let servers = own.servers.clone();
+                    have_common_member(&Configuration { servers }, members)
+                })
         })
     }
 
@@ -143,10 +162,15 @@ impl<'a> Cluster<'a> {
         if own.has_later_head_than(others) {
             return true;
         }
+        let head_hash = self.most_advanced.head_hash();
+        if others.has_later_head_than(own) || head_hash != other.most_advanced.head_hash() {
+            return false;
+        }
+        let is_renamed = head_hash.is_some()
+            && self.id.by_members == other.id.by_members
+            && self.id.by_network < other.id.by_network;
         // The recovery that moves a cluster raises its term.
-        !others.has_later_head_than(own)
-            && self.most_advanced.head_hash() == other.most_advanced.head_hash()
-            && own.last.term > others.last.term
+        own.last.term > others.last.term || (own.last.term == others.last.term && is_renamed)
     }
 }
 
@@ -189,10 +213,23 @@ fn find_leading_server<'a>(
     })
 }
 
-/// Assigns backups to one cluster if their configurations have a common member, either directly or
-/// through other backups. A cluster thus keeps its identity while its members are replaced.
+/// Assigns backups to one cluster if they have common members, and are of the same network.
 pub(super) fn assign_clusters(entries: &mut [CatalogEntry]) {
-    let mut distinct: Vec<(Configuration, ClusterId)> = Vec::new();
+    for (by_members, positions) in group_by_members(entries) {
+        let backups = Vec::from_iter(positions.iter().map(|&position| &entries[position]));
+        for (by_network, position) in number_networks(&backups).into_iter().zip(positions) {
+            entries[position].cluster = Some(ClusterId {
+                by_members,
+                by_network,
+            });
+        }
+    }
+}
+
+/// Groups the positions of backups whose configurations have a common member, either directly or
+/// through other backups. A cluster thus keeps its identity while its members are replaced.
+fn group_by_members(entries: &[CatalogEntry]) -> Vec<(usize, Vec<usize>)> {
+    let mut distinct: Vec<(Configuration, usize)> = Vec::new();
     for latest in entries.iter().filter_map(CatalogEntry::configuration) {
         if distinct
             .iter()
@@ -203,12 +240,12 @@ pub(super) fn assign_clusters(entries: &mut [CatalogEntry]) {
         let configuration = Configuration {
             servers: latest.servers.clone(),
         };
-        let related: BTreeSet<ClusterId> = distinct
+        let related: BTreeSet<usize> = distinct
             .iter()
             .filter(|(known, _)| have_common_member(known, &configuration))
             .map(|(_, cluster)| *cluster)
             .collect();
-        let merged = ClusterId(distinct.len());
+        let merged = distinct.len();
         for (_, cluster) in &mut distinct {
             if related.contains(cluster) {
                 *cluster = merged;
@@ -217,11 +254,11 @@ pub(super) fn assign_clusters(entries: &mut [CatalogEntry]) {
         distinct.push((configuration, merged));
     }
 
-    for entry in entries {
-        let members = entry.configuration().map(|latest| &latest.servers);
-        entry.cluster = distinct
+    group_by_key(entries.iter().enumerate().filter_map(|(position, entry)| {
+        let members = &entry.configuration()?.servers;
+        let (_, group) = distinct
             .iter()
-            .find(|(known, _)| Some(&known.servers) == members)
-            .map(|(_, cluster)| *cluster);
-    }
+            .find(|(known, _)| known.servers == *members)?;
+        Some((*group, position))
+    }))
 }

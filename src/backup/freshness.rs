@@ -5,8 +5,8 @@
 //! directory of its own.
 //!
 //! Backups that are empty or dated in the future do not count. If two chains have the same ids and
-//! addresses, a recent backup of either one counts, because a stopped job looks like the reset of a
-//! devnet.
+//! addresses and no names that differ, a recent backup of either one counts, because a stopped job
+//! looks like the reset of a devnet.
 
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
@@ -28,9 +28,8 @@ pub(crate) struct BackedUpMember<'a> {
     /// The latest backup that counts. Those that are empty or have no reliable date do not, because
     /// they would hide that no useful backups are being created.
     pub(crate) latest: Option<DatedBackup<'a>>,
-    /// The address of the cluster's first member, if another cluster has a later backup of a
-    /// server with the same id.
-    pub(crate) other_cluster: Option<&'a str>,
+    /// The label of the cluster, if another one has a later backup of a server with the same id.
+    pub(crate) other_cluster: Option<String>,
     cluster: ClusterId,
 }
 
@@ -58,6 +57,9 @@ pub(crate) struct OverdueBackup {
     pub(crate) directory: PathBuf,
     /// The id of the server, or `None` if no backup is known to be of a member.
     pub(crate) server: Option<String>,
+    /// The name of the server's network, if its backups record one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) network: Option<String>,
     pub(crate) cause: OverdueCause,
     /// The name of the latest backup that counts, if there is one.
     pub(crate) backup: Option<String>,
@@ -116,7 +118,7 @@ impl Catalog {
             Some(BackedUpMember {
                 id: &member.id,
                 latest: *latest_by_id.get(member.id.as_str())?,
-                other_cluster: Some(cluster.first_address()),
+                other_cluster: Some(cluster.label.clone()),
                 cluster: cluster.id,
             })
         });
@@ -148,6 +150,7 @@ impl Catalog {
                 let mut retired = cluster.backups.clone();
                 retired.retain(|entry| is_overtaken || is_of_predecessor(entry, member, cluster));
                 overdue.push(OverdueBackup {
+                    network: cluster.network.map(str::to_owned),
                     retired: retired
                         .iter()
                         .map(|entry| entry.info.name.clone())
@@ -168,6 +171,7 @@ impl Catalog {
         OverdueBackup {
             directory: self.directory.clone(),
             server: member.map(|member| member.id.to_owned()),
+            network: None,
             cause,
             backup: latest.map(|latest| latest.entry.info.name.clone()),
             latest: latest.map(|latest| latest.created),

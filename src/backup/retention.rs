@@ -8,8 +8,9 @@
 //!
 //! Servers with the same ids and addresses can still belong to several chains. Their backups share
 //! the number to keep, so that the backups from before the reset of a devnet expire, but the most
-//! advanced one of each chain is kept. Each chain has its own period to keep. The most advanced backup of
-//! each network name is kept too. A backup without a name counts for the name of the latest one.
+//! advanced one of each chain is kept. Each chain has its own period to keep. Networks with different
+//! names have their own limits. The most advanced backup of each name is kept even if the hosts of one
+//! cluster disagree about it. A backup without a name counts for the name of the latest one.
 //!
 //! With a limit of one, pruning can leave one backup of each address, so the backups no longer
 //! alternate. The next run then reports the older backup's address as a former address, unless that
@@ -39,7 +40,7 @@ use super::error::Error;
 use super::names::Naming;
 use super::subdirectories::find_backup_subdirs;
 use crate::durable::{self, AtomicCreate};
-use crate::report::{Progress, with_sources};
+use crate::report::{Progress, group_by_key, with_sources};
 use crate::state::origin::BACKUP_NAME_PREFIX;
 
 /// The default time to wait for another process, which holds the lock while it verifies backups.
@@ -321,7 +322,7 @@ fn plan_retention(catalog: &Catalog, options: &PruneOptions<'_>) -> Result<Prune
         } else {
             // Empty backups are counted separately, so that they displace no others.
             let ids: BTreeSet<&str> = entry.servers.iter().map(|node| node.id.as_str()).collect();
-            let group = (ids, entry.cluster, entry.is_empty(None));
+            let group = (ids, entry.member_group(), entry.is_empty(None));
             groups.entry(group).or_default().push(entry);
         }
     }
@@ -352,28 +353,26 @@ fn apply_limit<'a>(
     }
 
     let mut decisions = BTreeMap::new();
-    for positions in positions_by_addresses.values() {
-        let series: Vec<_> = positions
-            .iter()
-            .map(|&position| entries[position])
-            .collect();
-        let successors: Vec<_> = positions_by_addresses
+    for all_positions in positions_by_addresses.values() {
+        let later_entries = positions_by_addresses
             .values()
-            .filter(|other| other.first() > positions.last())
+            .filter(|other| other.first() > all_positions.last())
             .flatten()
-            .map(|&position| entries[position])
-            .collect();
-        let excess = find_excess(&series, &successors, options)?;
-        let addresses = if successors.is_empty() {
-            Addresses::Current
-        } else {
-            Addresses::Former
-        };
-        decisions.extend(
-            positions
-                .iter()
-                .zip(remove_excess(&series, &excess, addresses)?),
-        );
+            .map(|&position| entries[position]);
+        let by_cluster = all_positions.iter().map(|&own| (entries[own].cluster, own));
+        for (cluster, positions) in group_by_key(by_cluster) {
+            let series = Vec::from_iter(positions.iter().map(|&position| entries[position]));
+            let mut successors = Vec::from_iter(later_entries.clone());
+            successors.retain(|entry| entry.cluster == cluster);
+            let excess = find_excess(&series, &successors, options)?;
+            let addresses = if successors.is_empty() {
+                Addresses::Current
+            } else {
+                Addresses::Former
+            };
+            let own_decisions = remove_excess(&series, &excess, addresses)?;
+            decisions.extend(positions.into_iter().zip(own_decisions));
+        }
     }
     Ok(decisions.into_values().collect())
 }
@@ -484,10 +483,7 @@ fn keep_most_advanced(decisions: &mut [Decision<'_>]) -> Result<(), Error> {
         .and_then(|info| info.network.as_deref());
     let mut positions_by_server: BTreeMap<_, Vec<usize>> = BTreeMap::new();
     for (position, &Decision { entry, .. }) in decisions.iter().enumerate() {
-        let cluster = (
-            entry.cluster,
-            entry.info.network.as_deref().or(latest_network),
-        );
+        let cluster = (entry.cluster, entry.network().or(latest_network));
         for server in &entry.servers {
             positions_by_server
                 .entry((cluster, server.id.as_str(), server.own_address()))

@@ -307,8 +307,7 @@ impl<'a> Choice<'a> {
                 let reason = format!(
                     "it belongs to the cluster of {}, but the chosen backup belongs to the cluster \
                      of {}",
-                    other.first_address(),
-                    own.first_address()
+                    other.label, own.label
                 );
                 self.skip_list.add(entry, SkipCause::OtherCluster, &reason);
             }

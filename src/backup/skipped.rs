@@ -221,7 +221,8 @@ impl Baseline<'_> {
     /// Returns the blocks of `entry` that are later than those of the chosen backups.
     ///
     /// Within one cluster they count unless they precede a reset. The blocks of another cluster count
-    /// only if their numbers and times fit the same chain, as after a move to new addresses.
+    /// only if their numbers and times fit the same chain, as after a move to new addresses or a
+    /// rename. Unless both heads can be read, common members suffice.
     pub(super) fn later_blocks_in(self, entry: &CatalogEntry) -> LaterBlocks {
         let own = entry.advancement(self.only_server);
         let reached = self.backup.advancement(self.only_server);
@@ -232,9 +233,10 @@ impl Baseline<'_> {
             return LaterBlocks::Absent;
         }
         let is_related = entry.cluster == self.backup.cluster
-            || self
-                .heads(entry)
-                .is_some_and(|(own, chosen)| own.may_share_chain_with(chosen));
+            || match self.heads(entry) {
+                Some((own, chosen)) => own.may_share_chain_with(chosen),
+                None => entry.member_group() == self.backup.member_group(),
+            };
         match own.head_number {
             _ if !is_related => LaterBlocks::Absent,
             Some(number) if !own.has_unknown_head && !reached.has_unknown_head => {

@@ -63,9 +63,5 @@ pub(crate) fn are_hosts_of_one_cluster(directories: &[PathBuf]) -> bool {
     }
     assign_clusters(&mut entries);
     let clusters: HashSet<_> = entries.iter().filter_map(|entry| entry.cluster).collect();
-    let networks: HashSet<_> = entries
-        .iter()
-        .flat_map(|entry| &entry.info.network)
-        .collect();
-    clusters.len() <= 1 && networks.len() <= 1
+    clusters.len() <= 1
 }

@@ -171,13 +171,14 @@ fn message_tells_a_stopped_job_from_old_content_and_names_retired_backups() {
       - a, b, c: RECENT has a head from 2023-11-14 22:13:22 UTC
 
     The latest backup of servers a, b and c in backups is too old, so the backup job
-    has stopped. Read its log. If a server is no longer a member, move its backups
-    to another directory.
+    has stopped. Read its log. If a server is no longer a member, or its chain was
+    renamed, move its old backups to another directory.
       - a, b, c: raft-backup-20200101-000000 is from 2020-01-01 00:00:00 UTC
 
-    These backups are of a former address, or of another cluster than the one with
-    the latest blocks. If their hosts are retired, disable the backup timers there,
-    and move these backups to another directory:
+    These backups are of a former address, or of another cluster or network than the
+    one with the latest blocks. If their hosts are retired, disable the backup
+    timers there. In that case, or if the chain was renamed, move these backups to
+    another directory:
       backups/raft-backup-20200101-000000
     ");
 }

@@ -161,8 +161,8 @@ fn render_warnings(catalog: &Catalog) -> Vec<String> {
     let networks = Vec::from_iter(catalog.networks());
     if networks.len() > 1 {
         warnings.push(paragraph(&format!(
-            "warning: these backups name different networks: {}. Unless the chain was renamed, \
-             give each network a directory of its own",
+            "warning: these backups name different networks: {}. If the chain was renamed, \
+             check the name in cluster.json on every host",
             networks.join(", ")
         )));
     }

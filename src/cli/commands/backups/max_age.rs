@@ -22,7 +22,7 @@ pub(super) const OVERDUE_SUMMARY: &str = "a recent backup is missing (--max-age)
 pub(super) struct MaxAgeOptions {
     /// Fail if the directory has no backup, or if a member's latest backup or the unsafe head in it
     /// is older than this, such as 26h. This covers the members that have a backup in the directory.
-    /// Chains with the same ids and addresses count as one, so give each chain its own directory
+    /// Chains with the same ids and addresses count as one, unless their networks have different names
     #[arg(long, value_name = "DURATION", value_parser = parse_period)]
     max_age: Option<Duration>,
 
@@ -91,7 +91,8 @@ fn render_cause(directory: &Path, cause: OverdueCause, servers: &[&OverdueBackup
         ),
         OverdueCause::OldBackup => format!(
             "The latest {subject} in {directory} is too old, so the backup job has stopped. Read \
-             its log. If a server is no longer a member, move its backups to another directory."
+             its log. If a server is no longer a member, or its chain was renamed, move its old \
+             backups to another directory."
         ),
         OverdueCause::OldContent => format!(
             "The latest {subject} in {directory} is recent, but its unsafe head is too old. Check \
@@ -114,14 +115,17 @@ fn describe_latest(overdue: &OverdueBackup) -> Option<String> {
         OverdueCause::NoBackup | OverdueCause::OldBackup => ("is from", overdue.latest?),
     };
     let time = time.strftime("%Y-%m-%d %H:%M:%S UTC");
-    Some(format!("{name} {subject} {time}"))
+    Some(match &overdue.network {
+        Some(network) => format!("{name} (network {network}) {subject} {time}"),
+        None => format!("{name} {subject} {time}"),
+    })
 }
 
 fn render_retired(directory: &Path, names: &BTreeSet<&String>) -> String {
     let mut text = paragraph(
-        "These backups are of a former address, or of another cluster than the one with the latest \
-         blocks. If their hosts are retired, disable the backup timers there, and move these \
-         backups to another directory:",
+        "These backups are of a former address, or of another cluster or network than the one with \
+         the latest blocks. If their hosts are retired, disable the backup timers there. In that \
+         case, or if the chain was renamed, move these backups to another directory:",
     );
     for name in names {
         text += &format!("  {}\n", one_line(&shell_quote_path(&directory.join(name))));

@@ -36,7 +36,8 @@ pub(super) fn render_list_metrics(catalogs: &[&Catalog]) -> String {
             labels.extend(
                 member
                     .other_cluster
-                    .map(|address| ("other_cluster", address)),
+                    .as_deref()
+                    .map(|label| ("other_cluster", label)),
             );
             let Some(backup) = member.latest else {
                 missing.set(&labels, 1);

@@ -34,8 +34,8 @@ pub(super) struct PruneOptions {
     #[arg(value_name = "DIR", required = true)]
     backup_dir: Vec<PathBuf>,
 
-    /// Number of recent backups to keep. Backups of different sets of servers are counted
-    /// separately
+    /// Number of recent backups to keep. Backups of different sets of servers or of different networks
+    /// are counted separately
     #[arg(
         long,
         value_name = "N",

@@ -43,6 +43,8 @@ impl<'a> BackupListOutput<'a> {
 /// A cluster that has backups in a directory. Backups are given by their names.
 #[derive(Serialize)]
 struct ClusterJson<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    network: Option<&'a str>,
     members: &'a [Arc<Server>],
     latest: &'a str,
     most_advanced: &'a str,
@@ -51,6 +53,7 @@ struct ClusterJson<'a> {
 impl<'a> ClusterJson<'a> {
     fn new(cluster: &Cluster<'a>) -> Self {
         ClusterJson {
+            network: cluster.network,
             members: cluster.members,
             latest: &cluster.latest().info.name,
             most_advanced: &cluster.most_advanced.info.name,

@@ -15,6 +15,7 @@ pub(super) const DIFFERENCES: &[Difference] = &[
             "the job of one host has stopped",
             "the host of a replaced server uploads last",
             "a retired host has the id of its successor, whose job has stopped",
+            "only one host has the new name",
         ],
         commands: &["restore"],
         head_hour: None,
@@ -22,10 +23,27 @@ pub(super) const DIFFERENCES: &[Difference] = &[
                  prints a `recover plan` command for the same backups",
     },
     Difference {
-        directories: &["a retired site uploads last"],
+        directories: &[
+            "a retired site uploads last",
+            "the former name has the later blocks",
+        ],
         commands: &["backups prune"],
         head_hour: Some(-4),
         reason: "`backups prune` chooses no cluster, and keeps the backups of each",
+    },
+    Difference {
+        directories: &["only one host has the new name"],
+        commands: &["recover plan"],
+        head_hour: None,
+        reason: "a plan mixes different names only with `--allow RECOVER-021`",
+    },
+    Difference {
+        directories: &[
+            "another network with the same addresses has stopped backing up its only host",
+        ],
+        commands: &["restore"],
+        head_hour: None,
+        reason: "no backup has all servers",
     },
     Difference {
         directories: &["a reset and then a hard fork"],

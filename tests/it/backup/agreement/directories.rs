@@ -132,6 +132,96 @@ pub(super) const DIRECTORIES: &[Directory] = &[
         overdue: "xyz",
     },
     Directory {
+        name: "the job of another network with the same servers has stopped",
+        build: |uploads, site| {
+            let mut other = uploads.start("one", ABC, -100);
+            other.use_other_chain();
+            other.name("other");
+            site.name("own");
+            uploads.add_all(&mut other, -76);
+            uploads.add_all(site, -4);
+        },
+        head_hour: Some(-4),
+        members: "abc",
+        overdue: "abc",
+    },
+    Directory {
+        name: "another network with the same addresses has stopped backing up its only host",
+        build: |uploads, site| {
+            let mut other = uploads.start("one", ABC, -100);
+            other.use_other_chain();
+            other.name("other");
+            site.name("own");
+            uploads.add_each(&mut other, -76, &["c"]);
+            uploads.add_each(site, -5, &["b", "a"]);
+        },
+        head_hour: Some(-4),
+        members: "abc",
+        overdue: "c",
+    },
+    Directory {
+        name: "the chain was named",
+        build: |uploads, site| {
+            uploads.add_all(site, -76);
+            site.name("own");
+            uploads.add_all(site, -4);
+        },
+        head_hour: Some(-4),
+        members: "abc",
+        overdue: "",
+    },
+    Directory {
+        name: "the chain was renamed",
+        build: |uploads, site| {
+            site.name("old");
+            uploads.add_all(site, -76);
+            site.name("new");
+            uploads.add_all(site, -4);
+        },
+        head_hour: Some(-4),
+        members: "abc",
+        overdue: "abc",
+    },
+    Directory {
+        name: "a halted chain was renamed",
+        build: |uploads, site| {
+            site.name("old");
+            uploads.add_all(site, -8);
+            site.name("new");
+            uploads.add(-4, &site.disks());
+        },
+        head_hour: Some(-8),
+        members: "abc",
+        overdue: "",
+    },
+    Directory {
+        name: "the former name has the later blocks",
+        build: |uploads, site| {
+            site.name("new");
+            site.run_until(-10);
+            let earlier = site.disks();
+            site.name("old");
+            uploads.add_all(site, -4);
+            uploads.add(-2, &earlier);
+        },
+        head_hour: None,
+        members: "",
+        overdue: "",
+    },
+    Directory {
+        name: "only one host has the new name",
+        build: |uploads, site| {
+            site.name("old");
+            uploads.add_each(site, -54, ABC);
+            uploads.add_each(site, -6, &["b", "c"]);
+            site.name("new");
+            uploads.add_each(site, -4, &["a"]);
+        },
+        head_hour: Some(-4),
+        members: "abc",
+        overdue: "",
+    },
+    Directory {
         name: "a reset with fewer servers",
         build: |uploads, site| {
             site.add("d", "one", Suffrage::Voter);

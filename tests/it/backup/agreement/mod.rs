@@ -2,13 +2,15 @@
 //!
 //! `site` makes the backups, and `answers` asks the commands. `directories` has chosen directories,
 //! and `differences` lists where the answers about those are meant to differ. `histories` generates
-//! random directories, for which `model` computes the answers from the truth.
+//! random directories, for which `model` computes the answers from the truth. `networks` has what
+//! else follows from the names in backups.
 
 mod answers;
 mod differences;
 mod directories;
 mod histories;
 mod model;
+mod networks;
 mod site;
 
 use std::collections::BTreeMap;

@@ -11,6 +11,7 @@ use jiff::Timestamp;
 use op_conductor_init::payload::Envelope;
 use op_conductor_init::raft::codec::encode_configuration;
 use op_conductor_init::raft::{Configuration, LogType, Server, Suffrage};
+use serde_json::json;
 
 use crate::backup::selection::Backups;
 use crate::common::state::V3_PAYLOAD;
@@ -48,6 +49,8 @@ pub(super) struct Disk {
     pub(super) address: String,
     /// The name of the site, which changes only if all servers move.
     pub(super) cluster: &'static str,
+    /// The name in the host's cluster.json.
+    pub(super) network: Option<&'static str>,
     pub(super) members: Vec<Server>,
     pub(super) head: Block,
     /// The number of changes that the cluster had made when it last wrote this disk.
@@ -94,6 +97,7 @@ impl Uploads {
                 id: String::new(),
                 address: String::new(),
                 cluster: name,
+                network: None,
                 members: Vec::new(),
                 head: Block {
                     hour,
@@ -122,6 +126,10 @@ impl Uploads {
         for disk in disks {
             let log: Vec<Entry> = disk.log.iter().map(|entry| (**entry).clone()).collect();
             state.server(&disk.id, disk.term, disk.first_ids, &log);
+        }
+        if let Some(network) = disks[0].network {
+            let content = json!({ "network": network }).to_string();
+            fs::write(state.path().join("cluster.json"), content).unwrap();
         }
         let created = self.dir.add(&state);
 
@@ -208,6 +216,11 @@ impl Site {
 
     pub(super) fn disks(&self) -> Vec<Disk> {
         self.member_ids().iter().map(|id| self.disk(id)).collect()
+    }
+
+    /// Writes the name of the network on every host.
+    pub(super) fn name(&mut self, network: &'static str) {
+        self.state.network = Some(network);
     }
 
     /// Builds the blocks up to `hour`, unless the chain is halted.
