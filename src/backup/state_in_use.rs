@@ -4,9 +4,11 @@
 //! not happened yet, and a server on another host cannot be seen. `--max-age` covers those cases.
 
 use super::manifest::Manifest;
+use crate::cluster::are_different_networks;
+use crate::durable::parent;
 use crate::host::{ConductorProcess, Processes};
 use crate::report::{Finding, FindingId};
-use crate::state::StateDir;
+use crate::state::{StateDir, read_network};
 
 /// Returns an error for each stopped server in `manifest` that runs on another directory than the one
 /// in `server_dirs`.
@@ -16,7 +18,13 @@ pub(super) fn check_state_is_in_use(manifest: &Manifest, server_dirs: &[StateDir
         return Vec::new();
     }
     let processes = Processes::for_discovery();
-    let conductors = processes.running_conductors();
+    let mut conductors = processes.running_conductors();
+    // Two chains on one host can have the same ids and addresses.
+    conductors.retain(|conductor| {
+        let dir = conductor.dir.as_deref();
+        let network = dir.and_then(|dir| read_network(parent(dir), [conductor.id.as_str()]));
+        !are_different_networks(network.as_deref(), manifest.network.as_deref())
+    });
     let mut findings = Vec::new();
     for node in stopped {
         if let Some(address) = node.own_address()

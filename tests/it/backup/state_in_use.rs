@@ -3,12 +3,13 @@
 use crate::host::local_host::{assert_contains, run_on_new_host};
 
 /// Generates a cluster on loopback in `old`, and copies it to `new`. `start DIR ID ADDRESS` starts a
-/// process that looks like an op-conductor.
+/// process that looks like an op-conductor, and `name DIR NAME` names a network.
 const SETUP: &str = r#"
     "$BINARY" generate --nodes 127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003 --server-ids a,b,c \
         --initial-leader a --output-dir old >/dev/null 2>&1
     cp -a old new && ln -s new link
     cp "$(command -v sleep)" op-conductor
+    name() { printf '{"network": "%s"}' "$2" >"$1/cluster.json"; }
     start() {
         OP_CONDUCTOR_RAFT_STORAGE_DIR=$1 OP_CONDUCTOR_RAFT_SERVER_ID=$2 \
             OP_CONDUCTOR_CONSENSUS_PORT=7001 OP_CONDUCTOR_CONSENSUS_ADVERTISED=$3 ./op-conductor 600 &
@@ -31,6 +32,9 @@ fn backup_fails_only_if_the_same_server_runs_on_another_directory() {
         ("start new a 127.0.0.2:7001", "old", false),
         ("start new d 127.0.0.1:7001", "old", false),
         ("start new a ''; start old a ''", "old", false),
+        ("name old one; name new two; start new a ''", "old", false),
+        ("name old one; name new one; start new a ''", "old", true),
+        ("name new two; start new a ''", "old", true),
     ] {
         let output = run_on_new_host(&format!(
             "{SETUP}{processes}
