@@ -30,7 +30,7 @@ pub struct PlanFile {
     pub(crate) format_version: u32,
     /// The version of the tool that wrote the file.
     pub(crate) tool_version: String,
-    /// The network of the most up-to-date input that names one.
+    /// The requested network, or else that of the most up-to-date input that names one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) network: Option<String>,
     /// The inputs, with the most up-to-date log first.

@@ -26,6 +26,7 @@ use crate::other_leader::find_other_leader;
 use crate::payload::Release;
 use crate::plan::Plan;
 use crate::report::{Finding, Severity, apply_allow_list};
+use crate::text::trim_pasted;
 
 /// Options of [`plan()`].
 #[derive(Debug, Clone)]
@@ -42,7 +43,7 @@ pub struct PlanOptions<'a> {
     pub client: Option<ExecutionClient>,
     /// The release of op-conductor that will run on the recovered state.
     pub release: Option<Release>,
-    /// The network to recover. The plan is refused if an input names another one (RECOVER-021).
+    /// The name of the recovered network. The plan is refused if an input has another (RECOVER-021).
     pub network: Option<&'a str>,
     /// The ids of the safety checks to override.
     pub allow: &'a [String],
@@ -155,7 +156,7 @@ pub fn plan(mut inputs: Vec<Input>, options: &PlanOptions<'_>) -> Result<PlanOut
     let clients = observe_clients(&inputs, options)?;
 
     // An input that is dropped as a duplicate can still name another network.
-    let network_finding = check_same_network(&inputs, options.network);
+    let network_finding = check_same_network(&inputs, requested_network(options));
     sort_and_deduplicate(&mut inputs);
     let mut draft = draft_plan(&inputs, &clients, options)?;
 
@@ -181,11 +182,7 @@ pub fn plan(mut inputs: Vec<Input>, options: &PlanOptions<'_>) -> Result<PlanOut
     );
     let client_fits = comparison.fits();
     let rollbacks = comparison.rollbacks();
-    let file = build_plan_file(
-        draft,
-        options.release,
-        recorded_overrides(&findings, options.allow),
-    )?;
+    let file = build_plan_file(draft, options, recorded_overrides(&findings, options.allow))?;
 
     // This warning is added last, because the plan file must not depend on the host that wrote it.
     if let Some(leader) = other_leader {
@@ -201,6 +198,14 @@ pub fn plan(mut inputs: Vec<Input>, options: &PlanOptions<'_>) -> Result<PlanOut
         clients: client_fits,
         rollbacks,
     })
+}
+
+/// Returns the requested name of the network as `generate` would record it.
+fn requested_network<'a>(options: &PlanOptions<'a>) -> Option<&'a str> {
+    options
+        .network
+        .map(trim_pasted)
+        .filter(|name| !name.is_empty())
 }
 
 /// Queries the clients for their latest blocks, and for those that relate them to the `inputs`.
@@ -296,7 +301,7 @@ fn draft_plan<'a>(
 /// Describes the draft as a plan file, with the hashes of the state that it would write.
 fn build_plan_file(
     draft: DraftPlan<'_>,
-    release: Option<Release>,
+    options: &PlanOptions<'_>,
     overrides: Vec<Override>,
 ) -> Result<PlanFile, Error> {
     let DraftPlan {
@@ -314,7 +319,9 @@ fn build_plan_file(
         format: PlanFile::FORMAT.to_owned(),
         format_version: PlanFile::VERSION,
         tool_version: env!("CARGO_PKG_VERSION").to_owned(),
-        network: inputs.iter().find_map(|input| input.network.clone()),
+        network: requested_network(options)
+            .or_else(|| inputs.iter().find_map(|input| input.network.as_deref()))
+            .map(str::to_owned),
         inputs: classification.inputs.iter().map(describe_input).collect(),
         source_server: PlannedSource {
             id: source.id().to_owned(),
@@ -334,7 +341,7 @@ fn build_plan_file(
         index: snapshot.index,
         term: snapshot.term,
         page_size: PlanFile::PAGE_SIZE,
-        release: release.map(|release| release.name.to_owned()),
+        release: options.release.map(|release| release.name.to_owned()),
         overrides,
         servers,
     })

@@ -4,6 +4,7 @@ use super::applied_state::{AppliedState, applied_state};
 use super::target_group::TargetGroup;
 use crate::cluster::{CLUSTER_FILE, ClusterFile};
 use crate::plan::{NodePlan, Plan};
+use crate::recover::checks::networks::choose_network;
 use crate::recover::plan_file::{PlanFile, build_server_files};
 use crate::recover::{Difference, Error};
 use crate::state::dir::{DIR_MODE, FILE_MODE, SNAPSHOTS_DIR, StateDir};
@@ -31,8 +32,7 @@ pub(super) fn stage_group(
     }
     if !group.is_server_dir() {
         let cluster = ClusterFile {
-            // `generate --if-absent` expects the name that the directory has.
-            network: group.read_network(file).or(file.network.clone()),
+            network: choose_network(file, group.read_network(file)),
             ..ClusterFile::recovered(plan.spec(), plan.final_term(), file.page_size, file.index)
         };
         stage

@@ -37,9 +37,8 @@ pub(crate) fn check_same_network(inputs: &[Input], requested: Option<&str>) -> O
 /// input passes, because the operator has accepted a difference between those for the plan.
 pub(crate) fn check_destination_network(plan: &PlanFile, destination: &str) -> Option<Finding> {
     let planned = plan.network.as_deref()?;
-    let mut inputs = plan.inputs.iter();
     if !are_different_networks(Some(planned), Some(destination))
-        || inputs.any(|input| input.network.as_deref() == Some(destination))
+        || is_name_of_input(plan, destination)
     {
         return None;
     }
@@ -47,4 +46,22 @@ pub(crate) fn check_destination_network(plan: &PlanFile, destination: &str) -> O
         "the plan is for the network {planned:?}, but the destination belongs to {destination:?}"
     );
     Some(Finding::error(FindingId::RestoreOtherNetwork, message))
+}
+
+/// Returns the name that `plan` gives to a directory of the network `destination`.
+///
+/// The directory keeps its name, because `generate --if-absent` expects it. The exception is a plan that
+/// renames that network, which it shows by a name that no input has.
+pub(crate) fn choose_network(plan: &PlanFile, destination: Option<String>) -> Option<String> {
+    match (&plan.network, destination) {
+        (Some(new), Some(old)) if is_name_of_input(plan, &old) && !is_name_of_input(plan, new) => {
+            Some(new.clone())
+        }
+        (planned, destination) => destination.or_else(|| planned.clone()),
+    }
+}
+
+fn is_name_of_input(plan: &PlanFile, name: &str) -> bool {
+    let mut inputs = plan.inputs.iter();
+    inputs.any(|input| input.network.as_deref() == Some(name))
 }

@@ -281,6 +281,22 @@ fn plan_carries_the_name_and_is_refused_in_another_network() {
 }
 
 #[test]
+fn recovery_under_a_new_name_writes_that_name() {
+    let chains = twin_chains();
+    let dir = chains.path();
+    let flags = "--members unnamed/cluster.json --network new --allow RECOVER-021";
+    run_line(dir, &format!("{PLAN} one {flags} --output plan.json")).expect_exit(0);
+
+    for (flag, state) in [("--output-dir", "empty"), ("--state-dir", "one")] {
+        run_line(dir, &format!("recover apply plan.json {flag} {state}")).expect_exit(0);
+        assert_eq!(recorded_network(&dir.join(state)), "new");
+    }
+    run_line(dir, "recover apply plan.json --state-dir two")
+        .expect_exit(1)
+        .expect_in_stderr("GUARD-014");
+}
+
+#[test]
 fn generate_if_absent_refuses_recovered_state_of_another_network() {
     let chains = twin_chains();
     let dir = chains.path();

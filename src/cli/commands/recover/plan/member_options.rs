@@ -53,8 +53,8 @@ pub(super) struct MemberOptions {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["set", "add", "remove"])]
     members: Option<PathBuf>,
 
-    /// Network to use if --members or --op-nodes lists several [default: the network that
-    /// the inputs name, or that contains their servers]
+    /// Network to use if --members or --op-nodes lists several. The recovered state gets this name
+    /// [default: the network that the inputs name, or that contains their servers]
     #[arg(long, value_name = "NAME", requires = "network_file")]
     network: Option<String>,
 }
