@@ -32,11 +32,14 @@ pub(crate) fn to_failure(flag: &str, path: &Path, error: MembersError) -> Failur
         .optional_hint(hint)
 }
 
-/// Turns the servers that `--nonvoters` names into nonvoters.
+/// Makes the servers that `--nonvoters` names nonvoters, and all others voters.
 pub(crate) fn make_nonvoters<'a>(
     servers: &mut [Arc<Server>],
     ids: impl Iterator<Item = &'a str>,
 ) -> Result<(), Failure> {
+    for server in servers.iter_mut() {
+        Arc::make_mut(server).suffrage = Suffrage::Voter;
+    }
     for id in ids {
         let Some(server) = servers.iter_mut().find(|server| server.id == id) else {
             return Err(Failure::new(anyhow!(

@@ -18,6 +18,7 @@ use super::{
 use crate::common::command::run;
 use crate::common::state::{V3_PAYLOAD, V3_PAYLOAD_PATH, append_log_entry, create_test_cluster};
 use crate::common::temp_dir;
+use crate::fixtures::command_line::run_line;
 
 #[test]
 fn plan_from_one_of_three_servers_is_refused_with_the_possible_loss() {
@@ -261,6 +262,32 @@ fn file_with_a_later_format_version_is_refused_with_the_release_that_wrote_it() 
             .expect_exit(2)
             .expect_in_stderr("version 2")
             .expect_in_stderr(release);
+    }
+}
+
+#[test]
+fn nonvoters_flag_makes_all_other_members_voters() {
+    let dir = temp_dir();
+    let nodes = "--nodes a=a.example:1,b=b.example:1,c=c.example:1,d=d.example:1";
+    let cluster = format!("{nodes} --initial-leader a --nonvoters d --output-dir state");
+    let line = format!("generate {cluster} --unsafe-head {V3_PAYLOAD_PATH}");
+    run_line(dir.path(), &line).expect_exit(0);
+
+    for (members, default) in [
+        ("", "d"),
+        ("--members state/cluster.json", "d"),
+        (nodes, ""),
+    ] {
+        for (flag, expected) in [("", default), ("--nonvoters c", "c"), ("--nonvoters=", "")] {
+            let line = format!("recover plan state {members} {flag} --allow RECOVER-001 --json");
+            let json = run_line(dir.path(), &line).expect_exit(0).json();
+            let planned = json["plan"]["members"].as_array().unwrap().iter();
+            let nonvoters: String = planned
+                .filter(|member| member["suffrage"] != "voter")
+                .map(|member| member["id"].as_str().unwrap())
+                .collect();
+            assert_eq!(nonvoters, expected, "{line}");
+        }
     }
 }
 

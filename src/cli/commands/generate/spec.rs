@@ -1,7 +1,6 @@
 //! Builds the specification of the cluster from the flags of `generate` and the `--members` file.
 
 use std::path::Path;
-use std::sync::Arc;
 
 use anyhow::anyhow;
 
@@ -14,7 +13,7 @@ use crate::clients::ClientAddress;
 use crate::cluster::{
     ClusterSettings, ClusterSpec, Election, MembersFile, SpecErrors, SpecField, SpecText,
 };
-use crate::raft::{Configuration, Suffrage, Term};
+use crate::raft::{Configuration, Term};
 use crate::text::split_list;
 
 const MEMBERS_FLAG: &str = "--members";
@@ -123,9 +122,6 @@ impl Options {
 
         // --nonvoters replaces the suffrage of every server in the file.
         if let Some(nonvoters) = &self.nonvoters {
-            for server in &mut servers {
-                Arc::make_mut(server).suffrage = Suffrage::Voter;
-            }
             let ids = split_list(nonvoters)
                 .into_iter()
                 .filter(|id| !id.is_empty());

@@ -35,7 +35,8 @@ pub(super) struct MemberOptions {
     #[arg(long, value_name = "ID", value_delimiter = ',')]
     remove: Vec<String>,
 
-    /// Ids of the nonvoters; all other members become voters [default: unchanged]
+    /// Ids of the nonvoters; all other members become voters [default: none with --nodes, those of
+    /// the file with --members, and otherwise the stored ones]
     #[arg(long, value_name = "LIST", value_delimiter = ',')]
     nonvoters: Option<Vec<String>>,
 
@@ -84,6 +85,11 @@ impl MemberOptions {
         file: Option<&(&Path, MembersFile)>,
         inputs: &[Input],
     ) -> Result<Members, Failure> {
+        // An empty value means that all members are voters, as in `generate`.
+        let mut nonvoters = self.nonvoters.clone();
+        if let Some(ids) = &mut nonvoters {
+            ids.retain(|id| !id.is_empty());
+        }
         let mut servers = if let Some(nodes) = &self.nodes {
             let voters = voters_from_flags(nodes, self.server_ids.as_deref())?;
             check_new_ids(&voters, inputs)?;
@@ -99,12 +105,13 @@ impl MemberOptions {
                 set: self.set.clone(),
                 add: self.add.clone(),
                 remove: self.remove.clone(),
-                nonvoters: self.nonvoters.clone(),
+                nonvoters,
             }));
         };
 
-        let nonvoters = self.nonvoters.iter().flatten().map(String::as_str);
-        members_file::make_nonvoters(&mut servers, nonvoters)?;
+        if let Some(ids) = &nonvoters {
+            members_file::make_nonvoters(&mut servers, ids.iter().map(String::as_str))?;
+        }
         Ok(Members::List(Configuration { servers }))
     }
 
