@@ -34,13 +34,13 @@ fn period_ends_at_the_latest_backup_and_adds_to_the_count() {
         [140, 131, 110, 100].map(|days| backups.add_hours_ago(days * DAY_HOURS, cluster.path()));
 
     for (flags, removed_count) in [
-        ("--keep-within 30d", 2),
-        ("--keep-within 5w", 1),
-        ("--keep-within 1h", 3),
+        ("--keep-within 30d", 0),
+        ("--keep-within 5w --keep 1", 1),
+        ("--keep-within 1h --keep 1", 3),
         ("--keep-within 30d --keep 1", 2),
         ("--keep-within 30d --keep 3", 1),
         ("--keep-within 30d --keep 9", 0),
-        ("--keep-within 7000000d", 0),
+        ("--keep-within 7000000d --keep 1", 0),
     ] {
         let expected = names(&added[..removed_count]);
         assert_eq!(would_remove(&backups, flags), expected, "{flags}");
@@ -57,6 +57,19 @@ fn period_ends_at_the_latest_backup_and_adds_to_the_count() {
 }
 
 #[test]
+fn period_alone_also_keeps_the_latest_14() {
+    let backups = Backups::new();
+    let server = cluster_at(100);
+    let mut added = Vec::new();
+    // The last backup is from a clock that has jumped ahead by a year.
+    for days in (365..380).rev().chain([0]) {
+        added.push(backups.add_hours_ago(days * DAY_HOURS, &server.path().join("a")));
+    }
+    let removed = would_remove(&backups, "--keep-within 30d");
+    assert_eq!(removed, names(&added[..2]));
+}
+
+#[test]
 fn period_expires_nothing_of_a_stopped_job_and_keeps_the_last_valid_backup() {
     let backups = Backups::new();
     let cluster = cluster_at(100);
@@ -70,7 +83,7 @@ fn period_expires_nothing_of_a_stopped_job_and_keeps_the_last_valid_backup() {
     backups.add_hours_ago(-1000, &cluster.path().join("b"));
 
     assert_eq!(
-        would_remove(&backups, "--keep-within 1d"),
+        would_remove(&backups, "--keep-within 1d --keep 1"),
         names(&[expired])
     );
 }
@@ -147,7 +160,7 @@ fn period_ends_at_the_latest_backup_of_each_chain() {
     add(10, 510, 1_750_001_020);
     add(1, 520, 1_750_001_040);
     assert_eq!(
-        would_remove(&backups, "--keep-within 1d"),
+        would_remove(&backups, "--keep-within 1d --keep 1"),
         names(&[expired_of_stopped, expired_of_running])
     );
 }

@@ -22,7 +22,7 @@ Examples:
   op-conductor-init backups verify /backups
   op-conductor-init backups verify /backups/raft-backup-20260131-235959
   op-conductor-init backups prune /backups --keep 14
-  op-conductor-init backups prune /backups --keep 14 --keep-within 30d
+  op-conductor-init backups prune /backups --keep-within 30d
   op-conductor-init backups prune /backups/chain-a /backups/chain-b --keep 14
 
 Exit status:

@@ -18,6 +18,10 @@ use crate::cli::render::progress::ProgressBar;
 use crate::cli::render::text::{ResultWord, paragraph, pluralize, result_line};
 use crate::text::one_line;
 
+/// The value of `--keep` if only `--keep-within` is given. A period alone would let one backup from a
+/// clock that is far ahead expire all others.
+const DEFAULT_KEEP_COUNT: usize = 14;
+
 /// Remove old backups, but always keep the latest valid backup
 ///
 /// The most advanced valid backup of each server is kept too, even if it is not the latest. So is
@@ -35,7 +39,7 @@ pub(super) struct PruneOptions {
     backup_dir: Vec<PathBuf>,
 
     /// Number of recent backups to keep. Backups of different sets of servers or of different networks
-    /// are counted separately
+    /// are counted separately [default: 14 with --keep-within]
     #[arg(
         long,
         value_name = "N",
@@ -45,7 +49,7 @@ pub(super) struct PruneOptions {
     keep: Option<usize>,
 
     /// Keep the backups from this period before the latest backup of the same servers on the same
-    /// chain, such as 30d. With --keep, a backup stays if either flag keeps it
+    /// chain, such as 30d. A backup stays if either this flag or --keep keeps it
     #[arg(long, value_name = "DURATION", value_parser = parse_retention_period)]
     keep_within: Option<Duration>,
 
@@ -122,7 +126,7 @@ impl PruneOptions {
         let result = backup::prune(
             directory,
             backup::PruneOptions {
-                keep: self.keep.unwrap_or(1),
+                keep: self.keep.unwrap_or(DEFAULT_KEEP_COUNT),
                 keep_within: self.keep_within,
                 lock_timeout: self.lock_timeout,
                 progress: &ProgressBar::bytes("prune"),
