@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::catalog::Catalog;
 use super::catalog_entry::was_removed;
 use super::error::Error;
-use super::open::Backup;
+use super::subdirectories::{holds_backups, refuse_backup_subdirs};
 use super::verification::verify;
 use crate::durable::parent;
 use crate::report::{Finding, Progress, lossy_path, with_sources};
@@ -58,11 +58,6 @@ impl AuditResult {
     }
 }
 
-/// Returns whether `path` contains backups, as opposed to being one.
-pub(crate) fn holds_backups(path: &Path) -> bool {
-    matches!(Backup::open(path), Err(Error::Parent { .. }))
-}
-
 /// Verifies each of `paths`, or the backups in it. A backup that is removed meanwhile is left out.
 pub(crate) fn audit(
     paths: &[PathBuf],
@@ -79,6 +74,7 @@ pub(crate) fn audit(
     };
     for path in paths {
         if directories.contains(path) {
+            refuse_backup_subdirs(path)?;
             auditor.add_directory(path)?;
         } else {
             auditor.add_backup(parent(path), path.clone());

@@ -13,7 +13,7 @@ use super::catalog_entry::{CatalogEntry, ManifestStatus, was_removed};
 use super::clusters::{Cluster, assign_clusters};
 use super::error::Error;
 use super::info::BackupInfo;
-use super::names::{find_backup_names, holds_live_state, time_from_name};
+use super::names::{find_backup_names, holds_live_state};
 use crate::cluster::common_network;
 use crate::state::{CheckLevel, Node, ServerDirs, members_of, read_server_networks};
 
@@ -224,12 +224,7 @@ fn mark_empty_servers(entries: &mut [CatalogEntry]) {
 /// goes after the last backup of its cluster that it is ahead of.
 fn sort_entries(mut entries: Vec<CatalogEntry>) -> Vec<CatalogEntry> {
     // The sort is stable, so backups with the same time stay in the order of their names.
-    entries.sort_by_key(|entry| {
-        entry
-            .info
-            .created
-            .or_else(|| time_from_name(&entry.info.name))
-    });
+    entries.sort_by_key(CatalogEntry::date);
     let (from_future, mut sorted): (Vec<_>, Vec<_>) =
         entries.into_iter().partition(|entry| entry.is_from_future);
 

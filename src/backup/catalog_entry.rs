@@ -4,7 +4,7 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 
 use super::SUMS_FILE;
 use super::activity::head_timestamps;
@@ -14,7 +14,7 @@ use super::condition::Condition;
 use super::error::Error;
 use super::info::BackupInfo;
 use super::manifest::{ConfigurationInfo, Manifest, NodeEntry, NodeInfo};
-use super::names::Naming;
+use super::names::{Naming, time_from_name};
 use super::open::Backup;
 use crate::cluster::find_member_id;
 use crate::durable::{Presence, presence, utc_now};
@@ -240,6 +240,13 @@ impl CatalogEntry {
             .flat_map(|configuration| &configuration.servers)
             .filter(|server| server.suffrage == Suffrage::Voter)
             .map(|server| server.id.as_str())
+    }
+
+    /// Returns when the backup was created, or the time in its name if it cannot be opened.
+    pub(super) fn date(&self) -> Option<Timestamp> {
+        self.info
+            .created
+            .or_else(|| time_from_name(&self.info.name))
     }
 
     /// Returns the name of the network, if the manifest records one.

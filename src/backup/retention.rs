@@ -38,7 +38,7 @@ use super::chain::{ChainPosition, group_by_chain};
 use super::condition::Grade;
 use super::error::Error;
 use super::names::Naming;
-use super::subdirectories::find_backup_subdirs;
+use super::subdirectories::refuse_backup_subdirs;
 use crate::durable::{self, AtomicCreate};
 use crate::report::{Progress, group_by_key, with_sources};
 use crate::state::origin::BACKUP_NAME_PREFIX;
@@ -204,20 +204,14 @@ type ServerSet = BTreeSet<ServerIdentity>;
 /// # Errors
 /// Fails without removing anything if a backup cannot be read because of an I/O error. A corrupt
 /// backup is not an error. If a backup cannot be removed, the others are still removed, and the
-/// error is [`Error::NotRemoved`]. Fails with [`Error::InSubdirectories`] if the backups are only in
+/// error is [`Error::NotRemoved`]. Fails with [`Error::InSubdirectories`] if the latest backups are in
 /// directories below `directory`.
 pub fn prune<'a>(
     directory: &Path,
     options: impl Into<PruneOptions<'a>>,
     dry_run: bool,
 ) -> Result<PruneReport, Error> {
-    let subdirs = find_backup_subdirs(directory);
-    if !subdirs.is_empty() {
-        return Err(Error::InSubdirectories {
-            path: directory.to_owned(),
-            subdirs,
-        });
-    }
+    refuse_backup_subdirs(directory)?;
     let options = options.into();
     let progress = options.progress;
     let _lock = if dry_run {

@@ -1,25 +1,70 @@
 //! Backups that are not in a directory itself but below it, in one subdirectory for each host or
 //! for each chain.
+//!
+//! A directory may also have backups of its own, which are left over from before that layout, and must
+//! not hide later ones. A subdirectory to which retired backups were moved does not count.
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 
-use super::audit::holds_backups;
+use super::advancement::most_advanced;
 use super::catalog::Catalog;
+use super::catalog_entry::CatalogEntry;
 use super::clusters::assign_clusters;
+use super::error::Error;
 use super::names::{holds_live_state, sorted_entries};
+use super::open::Backup;
 use crate::durable::{Presence, presence};
+use crate::state::LOST_FOUND;
+use crate::state::origin::has_backup_name;
 
 /// The number of directory levels that are searched, which allows for CHAIN/HOST.
 const MAX_DEPTH: u32 = 2;
 
-/// Returns the directories below `path` that hold backups. There are none if `path` has backups or
-/// state of its own, or cannot be read.
-pub(crate) fn find_backup_subdirs(path: &Path) -> Vec<PathBuf> {
-    if holds_backups(path) {
-        return Vec::new();
+/// Returns whether `path` contains backups, as opposed to being one.
+pub(crate) fn holds_backups(path: &Path) -> bool {
+    matches!(Backup::open(path), Err(Error::Parent { .. }))
+}
+
+/// Fails if the latest backups are in directories below `path`.
+pub(crate) fn refuse_backup_subdirs(path: &Path) -> Result<(), Error> {
+    let subdirs = find_backup_subdirs(path);
+    if subdirs.is_empty() {
+        return Ok(());
     }
-    find_below(path, MAX_DEPTH)
+    let path = path.to_owned();
+    Err(Error::InSubdirectories { path, subdirs })
+}
+
+/// Returns the directories below `path` that hold backups. There are none if `path` has state or the
+/// latest backup itself, or cannot be read.
+pub(crate) fn find_backup_subdirs(path: &Path) -> Vec<PathBuf> {
+    let subdirs = find_below(path, MAX_DEPTH);
+    if subdirs.is_empty() || !holds_backups(path) {
+        return subdirs;
+    }
+    let own = Catalog::read(path)
+        .map(|catalog| catalog.entries)
+        .unwrap_or_default();
+    let catalogs = subdirs.iter().flat_map(|subdir| Catalog::read(subdir));
+    let mut below = catalogs.flat_map(|catalog| catalog.entries);
+    if below.any(|entry| is_later_than_all(&entry, &own)) {
+        return subdirs;
+    }
+    Vec::new()
+}
+
+/// Returns whether `entry` has a later date than all `others`. The backup of a retired host may have
+/// one too, so it does not count if it is known to have earlier blocks of the same chain.
+fn is_later_than_all(entry: &CatalogEntry, others: &[CatalogEntry]) -> bool {
+    let mut dated = others.iter().filter(|other| !other.is_from_future);
+    if dated.any(|other| other.date() >= entry.date()) {
+        return false;
+    }
+    let leading = most_advanced(others, |other| other.advancement(None));
+    let reached = leading.and_then(|leading| leading.leading_position(None));
+    let heads = entry.leading_position(None).zip(reached);
+    !heads.is_some_and(|(own, reached)| own < reached && own.may_share_chain_with(reached))
 }
 
 fn find_below(path: &Path, depth: u32) -> Vec<PathBuf> {
@@ -30,7 +75,8 @@ fn find_below(path: &Path, depth: u32) -> Vec<PathBuf> {
     for (name, entry) in sorted_entries(path).unwrap_or_default() {
         let subdir = entry.path();
         // A hidden directory may be the stage of a backup.
-        if name.starts_with('.') || !matches!(presence(&subdir), Ok(Presence::Directory)) {
+        let is_excluded = name.starts_with('.') || name == LOST_FOUND || has_backup_name(&subdir);
+        if is_excluded || !matches!(presence(&subdir), Ok(Presence::Directory)) {
             continue;
         }
         if holds_backups(&subdir) {

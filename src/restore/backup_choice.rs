@@ -106,14 +106,18 @@ pub(crate) fn choose_unverified(
     Some((backup, selection.skipped))
 }
 
-/// Returns whether `path` contains backups. Fails if it is neither that nor restorable itself.
+/// Returns whether `path` contains backups. Fails if it is neither that nor restorable itself, or if
+/// a subdirectory has a later backup.
 fn is_directory_of_backups(path: &Path) -> Result<bool, Error> {
     if has_record(path) {
         return Ok(false);
     }
     match open_backup(path) {
         Ok(_) => Ok(false),
-        Err(Error::Backup(backup::Error::Parent { .. })) => Ok(true),
+        Err(Error::Backup(backup::Error::Parent { .. })) => {
+            backup::refuse_backup_subdirs(path)?;
+            Ok(true)
+        }
         Err(error) => Err(error),
     }
 }

@@ -5,7 +5,7 @@
 use std::path::{Path, PathBuf};
 
 use super::argv::{Argv, takes_path};
-use crate::backup::{are_hosts_of_one_cluster, find_backup_subdirs};
+use crate::backup::{are_hosts_of_one_cluster, find_backup_subdirs, holds_backups};
 use crate::cli::failure::Message;
 use crate::cli::render::text::shell_quote_path;
 
@@ -57,30 +57,41 @@ pub(crate) fn hint_for_command(argv: &Argv<'_>) -> Option<Message> {
     };
     Some(Message::with_command(
         &format!(
-            "the backups are in subdirectories. Run this command again with the same flags, and \
-             pass {paths}:"
+            "{}. Run this command again with the same flags, and pass {paths}:",
+            describe_situation(path)
         ),
         &quote_all(&subdirs),
     ))
 }
 
-/// Returns the commands that read the backups in the subdirectories of `path`, if it has only those.
+/// Returns the commands that read the backups in the subdirectories of `path`, if the latest are there.
 pub(crate) fn hint(path: &Path) -> Option<Message> {
     let subdirs = find_subdirs(path)?;
     let arguments = quote_all(&subdirs);
+    let situation = describe_situation(path);
     let text = if are_hosts_of_one_cluster(&subdirs) {
         format!(
-            "the backups are in subdirectories. Pass one of those, or read all with:\n  \
+            "{situation}. Pass one of those, or read all with:\n  \
              op-conductor-init backups verify {arguments}\n  \
              op-conductor-init recover plan {arguments}"
         )
     } else {
         format!(
-            "the backups are in subdirectories, which may belong to different chains. Pass one of \
-             those, or list each with:\n  op-conductor-init backups list {arguments}"
+            "{situation}, which may belong to different chains. Pass one of those, or list each \
+             with:\n  op-conductor-init backups list {arguments}"
         )
     };
     Some(Message::from_rendered(&text))
+}
+
+/// Returns the start of a hint, which ends with the subdirectories.
+fn describe_situation(path: &Path) -> &'static str {
+    if holds_backups(path) {
+        "to use an earlier backup in the directory itself, pass the path of that backup. Later \
+         backups are in subdirectories"
+    } else {
+        "the backups are in subdirectories"
+    }
 }
 
 /// Returns the subdirectories of `path` that hold backups, if there are any.

@@ -49,7 +49,7 @@ impl StateSource {
     /// Fails if the archive is corrupt. An older backup is not tried, because that would hide the
     /// problem. Also fails if the latest backup in a directory may be of a retired cluster.
     fn open_unpacking_archive(path: &Path) -> Result<StateSource, Failure> {
-        let backup = match read_backup_dir(path) {
+        let backup = match read_backup_dir(path)? {
             Some(catalog) => {
                 let latest = catalog.latest().map_err(state_dir_failure)?;
                 latest.map(|entry| entry.path.clone())
@@ -73,7 +73,7 @@ impl StateSource {
     /// Opens `path` like [`Self::open_unpacking_archive`]. For a directory of backups, this opens
     /// the latest backup of each member instead, newest first.
     pub(crate) fn open_each_host(path: &Path) -> Result<Vec<StateSource>, Failure> {
-        let Some(catalog) = read_backup_dir(path) else {
+        let Some(catalog) = read_backup_dir(path)? else {
             return Ok(vec![StateSource::open_unpacking_archive(path)?]);
         };
         let selection = backup::select_each_member(&catalog).map_err(state_dir_failure)?;
@@ -229,16 +229,20 @@ pub(crate) fn is_archive(path: &Path) -> bool {
 ///
 /// A directory that cannot be listed has no backup here. The caller then reads it as a state
 /// directory, and reports that error.
-fn read_backup_dir(path: &Path) -> Option<Catalog> {
-    let catalog = Catalog::read(path).ok()?;
-    catalog.has_only_backups().ok()?.then_some(catalog)
+fn read_backup_dir(path: &Path) -> Result<Option<Catalog>, Failure> {
+    let catalog = Catalog::read(path).ok();
+    let catalog = catalog.filter(|catalog| catalog.has_only_backups().unwrap_or(false));
+    if catalog.is_some() {
+        backup::refuse_backup_subdirs(path).map_err(state_dir_failure)?;
+    }
+    Ok(catalog)
 }
 
 /// Returns the latest backup of each voter, newest first, or `None` if `path` is no directory of
 /// backups. See [`accept_selection`].
 #[cfg(feature = "gate")]
 pub(crate) fn latest_backups(path: &Path) -> Result<Option<Vec<PathBuf>>, Failure> {
-    let Some(catalog) = read_backup_dir(path) else {
+    let Some(catalog) = read_backup_dir(path)? else {
         return Ok(None);
     };
     let selection = backup::select(&catalog, None, None, backup::Verification::ByCheck);

@@ -126,6 +126,7 @@ impl Inputs {
         if matches!(open_error, backup::Error::Parent { .. }) {
             let catalog = Catalog::read(path)?;
             if catalog.has_only_backups()? {
+                backup::refuse_backup_subdirs(path)?;
                 return self.add_newest_backups(&catalog);
             }
         }

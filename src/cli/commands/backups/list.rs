@@ -42,6 +42,8 @@ pub(super) struct ListOptions {
 struct Listing {
     catalog: Catalog,
     overdue: Vec<OverdueBackup>,
+    /// Whether a subdirectory has a later backup.
+    is_superseded: bool,
     /// The rendered warnings.
     warnings: Vec<String>,
 }
@@ -88,8 +90,12 @@ impl ListOptions {
         if self.format == BackupsFormat::Prometheus {
             report_overdue(&overdue);
         }
+        let mut warnings = render_warnings(&catalog);
+        let subdir_hint = nested_backups::hint(directory);
+        warnings.extend(subdir_hint.iter().map(|hint| format!("warning: {hint}\n")));
         Ok(Listing {
-            warnings: render_warnings(&catalog),
+            is_superseded: subdir_hint.is_some(),
+            warnings,
             catalog,
             overdue,
         })
@@ -98,7 +104,11 @@ impl ListOptions {
 
 impl Listing {
     fn to_json(&self) -> BackupListOutput<'_> {
-        BackupListOutput::new(&self.catalog, &self.overdue)
+        let mut output = BackupListOutput::new(&self.catalog, &self.overdue);
+        if self.is_superseded {
+            output.latest = None;
+        }
+        output
     }
 }
 
@@ -142,9 +152,6 @@ fn render_warnings(catalog: &Catalog) -> Vec<String> {
             backup.info.name
         )));
     }
-    if let Some(hint) = nested_backups::hint(&catalog.directory) {
-        warnings.push(format!("warning: {hint}\n"));
-    }
     let cluster_count = catalog.clusters().len();
     if cluster_count > 1 {
         let consequence = match catalog.latest() {
@@ -175,6 +182,7 @@ fn render_list(listing: &Listing) -> String {
         catalog,
         overdue,
         warnings,
+        ..
     } = listing;
     let backups = &catalog.entries;
     let mut summary = format!(

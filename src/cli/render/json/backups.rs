@@ -21,7 +21,7 @@ pub(crate) struct BackupListOutput<'a> {
     backup_dir: String,
     backups: Vec<&'a BackupInfo>,
     /// The name of the latest backup that is neither empty nor retired, if the cluster is certain.
-    latest: Option<&'a str>,
+    pub(crate) latest: Option<&'a str>,
     clusters: Vec<ClusterJson<'a>>,
     /// The servers that fail `--max-age`.
     overdue: &'a [OverdueBackup],

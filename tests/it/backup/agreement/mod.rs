@@ -2,8 +2,8 @@
 //!
 //! `site` makes the backups, and `answers` asks the commands. `directories` has chosen directories,
 //! and `differences` lists where the answers about those are meant to differ. `histories` generates
-//! random directories, for which `model` computes the answers from the truth. `networks` has what
-//! else follows from the names in backups.
+//! random directories, for which `model` computes the answers from the truth. `networks` and
+//! `subdirectories` have the cases that need more than those answers.
 
 mod answers;
 mod differences;
@@ -12,6 +12,7 @@ mod histories;
 mod model;
 mod networks;
 mod site;
+mod subdirectories;
 
 use std::collections::BTreeMap;
 
