@@ -55,6 +55,7 @@ impl<'a> Argv<'a> {
             .filter(|token| is_directory(token))
             .count();
         if directory_count == 0 {
+            self.remove_wildcard_extras();
             return Ok(());
         }
         let mut flags = missing_flags.clone();
@@ -79,18 +80,18 @@ impl<'a> Argv<'a> {
         Ok(())
     }
 
-    /// Removes the `cluster.json` and `lost+found` that `DIR/*` lists beside the servers. Commands
-    /// find the cluster file of a server by themselves.
+    /// Removes the `cluster.json` and `lost+found` that `DIR/*` lists beside the servers or the
+    /// directories of backups. Commands find the cluster file of a server by themselves.
     fn remove_wildcard_extras(&mut self) {
         let storage_dirs: Vec<PathBuf> = self
             .tokens
             .iter()
-            .filter_map(state_dir)
+            .filter_map(listed_path)
             .filter(|path| !is_wildcard_extra(path))
             .map(|path| parent(path).to_owned())
             .collect();
         self.tokens.retain(|token| {
-            !state_dir(token).is_some_and(|path| {
+            !listed_path(token).is_some_and(|path| {
                 is_wildcard_extra(path) && storage_dirs.iter().any(|dir| dir == parent(path))
             })
         });
@@ -160,9 +161,13 @@ pub(super) fn is_directory_flag(arg: &Arg) -> bool {
     !arg.is_positional() && DIRECTORY_FLAG_IDS.contains(&arg.get_id().as_str())
 }
 
-/// Returns the value of `token`, if it is a `--state-dir`.
-fn state_dir<'t>(token: &'t Token<'_>) -> Option<&'t Path> {
-    if !token.is_flag("--state-dir") {
+/// Returns the value of `token`, if it is a `--state-dir` or an item of a positional list of paths.
+fn listed_path<'t>(token: &'t Token<'_>) -> Option<&'t Path> {
+    let is_listed = token.is_positional
+        && token
+            .arg
+            .is_some_and(|arg| takes_path(arg) && is_repeatable(arg));
+    if !is_listed && !token.is_flag("--state-dir") {
         return None;
     }
     token.text.as_ref().map(Path::new)

@@ -40,6 +40,23 @@ fn prune_of_a_parent_fails_and_names_the_directories() {
 }
 
 #[test]
+fn lost_and_found_is_ignored_beside_other_directories() {
+    let dir = backed_up_chains();
+    fs::create_dir(dir.path().join("backups/lost+found")).unwrap();
+    for command in [
+        "verify",
+        "list --max-age 26h --allow-standby",
+        "prune --keep 1",
+    ] {
+        let line = format!("backups {command} backups/lost+found backups/x backups/y");
+        let output = run_line(dir.path(), &line).expect_exit(0);
+        assert!(!output.text().contains("lost+found"), "{output}");
+    }
+    // A pattern that matches nothing else has found no backup.
+    run_line(dir.path(), "backups list --max-age 26h backups/lost+found").expect_exit(1);
+}
+
+#[test]
 fn prune_of_the_backups_themselves_fails() {
     let dir = backed_up_chains();
     let paths = file_names(&dir.path().join("backups/x")).join(" backups/x/");
