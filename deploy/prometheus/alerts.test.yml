@@ -187,13 +187,14 @@ tests:
               summary: The status of fast has not been updated for more than 5 minutes.
               runbook: docs/guides/monitoring.md#alert-with-prometheus
 
-  - name: one host stops reporting while another continues
+  - name: one host or one directory stops reporting while another continues
     interval: 1m
     input_series:
       - { series: 'op_conductor_init_status_timestamp_seconds{instance="a",cluster="main"}', values: 0+60x70 }
       - { series: 'op_conductor_init_status_timestamp_seconds{instance="b",cluster="main"}', values: 0 60 stale }
       - { series: 'op_conductor_init_backups{instance="a",directory="/backups"}', values: 1x70 }
       - { series: 'op_conductor_init_backups{instance="b",directory="/backups"}', values: 1 1 stale }
+      - { series: 'op_conductor_init_backups{instance="a",directory="/unmounted"}', values: 1 1 stale }
     alert_rule_test:
       - alertname: OpConductorStatusMissing
         eval_time: 7m
@@ -205,9 +206,13 @@ tests:
       - alertname: OpConductorBackupMetricsMissing
         eval_time: 62m
         exp_alerts:
-          - exp_labels: { instance: b, severity: warning }
+          - exp_labels: { instance: a, directory: /unmounted, severity: warning }
             exp_annotations:
-              summary: The metrics of `op-conductor-init backups list` are missing.
+              summary: The metrics of `op-conductor-init backups list /unmounted` are missing.
+              runbook: docs/guides/monitoring.md#alert-with-prometheus
+          - exp_labels: { instance: b, directory: /backups, severity: warning }
+            exp_annotations:
+              summary: The metrics of `op-conductor-init backups list /backups` are missing.
               runbook: docs/guides/monitoring.md#alert-with-prometheus
 
   - name: no host has ever reported

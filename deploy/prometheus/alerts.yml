@@ -209,14 +209,14 @@ groups:
 
       - alert: OpConductorBackupMetricsMissing
         expr: |
-          group by (instance) (last_over_time(op_conductor_init_backups[1d]))
-            unless on (instance) op_conductor_init_backups
+          group by (instance, directory) (last_over_time(op_conductor_init_backups[1d]))
+            unless on (instance, directory) op_conductor_init_backups
           or absent(last_over_time(op_conductor_init_backups[1d]))
         for: 1h
         labels:
           severity: warning
         annotations:
-          summary: The metrics of `op-conductor-init backups list` are missing.
+          summary: The metrics of `op-conductor-init backups list{{ with $labels.directory }} {{ . }}{{ end }}` are missing.
           runbook: docs/guides/monitoring.md#alert-with-prometheus
 
   - name: op-conductor-backup-verification

@@ -129,6 +129,16 @@ fn metrics_of_several_directories_declare_each_gauge_once() {
     assert_eq!(declarations.count(), 1);
 }
 
+/// `OpConductorBackupMissing` fires for a directory that has this series and no backup.
+#[test]
+fn unreadable_directory_has_no_readable_backup_in_the_metrics() {
+    let dir = backed_up_chains();
+    let line = "backups list --format prometheus backups/x unmounted";
+    run_line(dir.path(), line)
+        .expect_exit(2)
+        .expect_in_stdout("op_conductor_init_backups{directory=\"unmounted\"} 0");
+}
+
 #[test]
 fn one_recovery_plan_is_suggested_only_for_the_hosts_of_one_cluster() {
     let dir = unrelated_chains();

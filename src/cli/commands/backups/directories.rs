@@ -44,6 +44,12 @@ impl<'a, T: DirectoryResult> Directories<'a, T> {
         self.results.iter().flat_map(|(_, result)| result)
     }
 
+    /// Returns the directories that failed.
+    pub(super) fn failed(&self) -> Vec<&'a Path> {
+        let failed = self.results.iter().filter(|(_, result)| result.is_err());
+        failed.map(|(path, _)| *path).collect()
+    }
+
     pub(super) fn verdict(&self) -> Verdict {
         Verdict::worst(self.results.iter().map(|(_, result)| verdict_of(result)))
     }

@@ -55,7 +55,7 @@ impl ListOptions {
             match self.format {
                 BackupsFormat::Text => print(&render_list(&listing))?,
                 BackupsFormat::Json => print_json(&listing.to_json())?,
-                BackupsFormat::Prometheus => print(&render_list_metrics(&[&listing.catalog]))?,
+                BackupsFormat::Prometheus => print(&render_list_metrics(&[&listing.catalog], &[]))?,
             }
             return Ok(listing.verdict());
         }
@@ -66,7 +66,10 @@ impl ListOptions {
             BackupsFormat::Json => print_json(&listings.to_json(Listing::to_json))?,
             BackupsFormat::Prometheus => {
                 let catalogs = listings.completed().map(|listing| &listing.catalog);
-                print(&render_list_metrics(&Vec::from_iter(catalogs)))?;
+                print(&render_list_metrics(
+                    &Vec::from_iter(catalogs),
+                    &listings.failed(),
+                ))?;
             }
         }
         Ok(listings.verdict())

@@ -1,6 +1,7 @@
 //! The Prometheus metrics of `backups list` and `backups verify`.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use jiff::Timestamp;
 
@@ -8,8 +9,8 @@ use crate::backup::{AuditResult, AuditedBackup, Catalog};
 use crate::cli::render::prometheus::Gauge;
 
 /// Renders the number of readable backups in each directory, and the times of each server's latest
-/// backup and of the latest block in that backup.
-pub(super) fn render_list_metrics(catalogs: &[&Catalog]) -> String {
+/// backup and of the latest block in that backup. The `failed` directories have no readable backup.
+pub(super) fn render_list_metrics(catalogs: &[&Catalog], failed: &[&Path]) -> String {
     let mut count = Gauge::new("backups", "Number of readable backups in the directory.");
     let mut latest = Gauge::new(
         "latest_backup_timestamp_seconds",
@@ -23,6 +24,9 @@ pub(super) fn render_list_metrics(catalogs: &[&Catalog]) -> String {
         "backup_missing",
         "1 for a member whose only backups are empty, corrupt or dated in the future.",
     );
+    for directory in failed {
+        count.set(&[("directory", &directory.display().to_string())], 0);
+    }
     for catalog in catalogs {
         let directory = catalog.directory.display().to_string();
         let readable = catalog
