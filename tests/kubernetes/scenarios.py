@@ -113,7 +113,6 @@ def check_running_release() -> None:
     guide.run(section, exit_status=1)
     deployment.edit_manifest("kustomization.yaml", "newTag: other", tag)
     guide.run(section)
-    deployment.REUSE_MARKER.touch()
 
 
 def download_upgrade_files() -> None:
@@ -122,7 +121,7 @@ def download_upgrade_files() -> None:
     guide.run_commands(f"{paths.PROGRAM} backups verify backup.tar.zst", 0, {})
     watch = guide.take_commands("Record the rollout", "")
     guide.run_commands(f"timeout --signal=INT 90 {watch}", 124, {})
-    expect("--watch: OK</h1>" in (paths.WORKSTATION / "rollout.html").read_text(), "the summary is OK")
+    expect("status: OK</h1>" in (paths.WORKSTATION / "rollout.html").read_text(), "the summary is OK")
 
 
 def roll_out(commands: str) -> None:

@@ -152,7 +152,7 @@ impl Observer<'_> {
 
         let page = watch.read("page.html");
         assert!(
-            page.contains(&format!("--watch: {result_word}</h1>")),
+            page.contains(&format!("status: {result_word}</h1>")),
             "{page}"
         );
         let state = self.servers.state();
@@ -357,7 +357,7 @@ fn each_network_has_its_own_summary_and_the_worst_is_first() {
     let names = Vec::from_iter(chains.filter_map(|line| line.split(',').next()));
     assert_eq!(names, ["other", "main"], "{stdout}");
     assert_eq!(stdout.matches("FAILED: the chain halted").count(), 1);
-    assert!(watch.read("page.html").contains("--watch: FAILED</h1>"));
+    assert!(watch.read("page.html").contains("status: FAILED</h1>"));
 }
 
 #[test]

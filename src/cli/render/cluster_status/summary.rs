@@ -53,7 +53,7 @@ pub(crate) fn render_summary_page(
     }
 
     let Some(worst) = clusters.first() else {
-        return html::page("status --watch", Verdict::Inconclusive, UNKNOWN, &body);
+        return html::page("status", Verdict::Inconclusive, UNKNOWN, &body);
     };
     let verdict = match result_word(worst.outcome) {
         ResultWord::Ok => Verdict::Passed,
@@ -62,7 +62,7 @@ pub(crate) fn render_summary_page(
     };
     let introduction = format!("<p class=\"badge\">{}</p>\n", escape(&worst.conclusion()));
     let title = result_word(worst.outcome).as_str();
-    html::page("status --watch", verdict, title, &(introduction + &body))
+    html::page("status", verdict, title, &(introduction + &body))
 }
 
 fn worst_first(watch: &RecordedWatch, failover: Duration) -> Vec<ClusterSummary<'_>> {

@@ -367,8 +367,9 @@ pub(super) fn follow_runbook(runbook: Runbook) -> RenderedStep {
              release it is"
         }
         Runbook::RevealVersion => {
-            "Check the ids in --expect-version, and name the cluster with --members. If a gateway \
-             blocks the method health_status, allow that method, or omit --expect-version"
+            "Check the ids that `status --expect-version` got, and name the cluster with --members. \
+             If a gateway blocks the method health_status, allow that method, or run `status` \
+             without --expect-version"
         }
         Runbook::AddAgain => {
             "Wait a minute, because the membership may still be on its way. If the problem remains, \
