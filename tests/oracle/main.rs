@@ -52,6 +52,7 @@ mod raft_election;
 mod read_running_server;
 mod recover;
 mod reinitialized_server;
+mod release_changes;
 mod repair_advice;
 mod restored_cluster;
 mod salvage;

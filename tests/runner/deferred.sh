@@ -36,6 +36,7 @@ DEFERRED_ORACLE_TESTS=(
     kubernetes::pod_lifecycle::
     recover::conductor::v1_9_3_
     recover::conductor::v1_13_7_
+    release_changes::
 
     # Variants of `gate`.
     gate_coverage::

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use super::accepted::AcceptedNames;
 use super::name::{ChangeKind, ChangeName};
-use crate::payload::{Flag, ReleaseRange, Removal};
+use crate::payload::{Flag, Metric};
 
 /// Whether a change fails the release or is a warning, or why it is only a note.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -76,29 +76,20 @@ impl Change {
                 format!("{description}. If that is intended, pass {flag}")
             }
             ChangeStatus::Accepted => format!("{description} (accepted)"),
-            ChangeStatus::Upstream => match find_upstream_removal(name) {
-                Some(releases) => {
-                    format!("{description} (upstream has it only in releases {releases})")
-                }
-                None => format!("{description} (a change of upstream)"),
-            },
+            ChangeStatus::Upstream => format!("{description} (a change of upstream)"),
             ChangeStatus::Unaffected => format!("{description} (your settings are not affected)"),
             ChangeStatus::Unconfirmed | ChangeStatus::Added => description.clone(),
         }
     }
 }
 
-/// Returns the releases that have the flag or the metric `name`, if upstream has removed it. It is
-/// matched by its name and not by the tested version, because a fork can report any version.
-fn find_upstream_removal(name: &ChangeName) -> Option<ReleaseRange> {
-    for flag in Flag::all() {
-        if name.is(ChangeKind::Flag, flag.name) && flag.is_removed() {
-            return Some(flag.releases);
-        }
-    }
-    let mut metrics = Removal::METRICS.iter();
-    let metric = metrics.find(|metric| name.is(ChangeKind::Metric, metric.name))?;
-    Some(metric.releases)
+/// Returns whether upstream has removed the flag or the metric `name`. It is matched by its name and
+/// not by the tested version, because a fork can report any version.
+fn is_removed_upstream(name: &ChangeName) -> bool {
+    let mut flags = Flag::all().iter().filter(|flag| flag.is_removed());
+    let mut metrics = Metric::ALL.iter().filter(|metric| metric.is_removed());
+    flags.any(|flag| name.is(ChangeKind::Flag, flag.name))
+        || metrics.any(|metric| name.is(ChangeKind::Metric, metric.name))
 }
 
 /// Turns the changes that the user has `accepted`, and upstream's removals, into notes.
@@ -110,7 +101,7 @@ pub(in crate::gate) fn review(mut changes: Vec<Change>, accepted: &AcceptedNames
         let name = &change.name;
         if accepted.contains(name) {
             change.status = ChangeStatus::Accepted;
-        } else if find_upstream_removal(name).is_some() {
+        } else if is_removed_upstream(name) {
             change.status = ChangeStatus::Upstream;
         }
     }

@@ -1,5 +1,5 @@
-//! What differs between the releases of op-conductor: features, faults and metrics, each with the
-//! first and the last release that has it. flags.rs has the flags.
+//! What differs between the releases of op-conductor: features and faults, each with the first and
+//! the last release that has it. flags.rs has the flags, and notes.rs the metrics.
 //!
 //! Messages take their version numbers from here, so that a fixed fault disappears from the advice.
 
@@ -40,10 +40,18 @@ impl ReleaseRange {
         }
     }
 
+    /// Returns the releases before this range.
+    const fn earlier(self) -> ReleaseRange {
+        ReleaseRange {
+            first: 0,
+            last: Some(self.first - 1),
+        }
+    }
+
     /// Returns whether the range has `release`. A release that the table lacks counts as the row
     /// from which it is inferred.
     pub(crate) fn contains(self, release: &Release) -> bool {
-        let row = position(release.row_name);
+        let row = release.index();
         self.first <= row && self.last.is_none_or(|last| row <= last)
     }
 
@@ -135,16 +143,58 @@ pub(crate) enum Fault {
     /// Without a block, `Persist` dereferences a nil pointer, and `Restore` rejects the empty
     /// snapshot that later releases write instead. (consensus/raft_fsm.go, optimism #24510)
     SnapshotNeedsBlock,
+    /// The decoder of the rollup configuration rejects unknown fields.
+    /// (op-node/rollup/types.go `ParseRollupConfig`)
+    RejectsUnknownRollupFields,
+    /// The lack of [`Feature::LeaderRemoval`]. (optimism #18699)
+    RemovedLeaderStopsRaft,
+    /// The official image trusts a compromised certificate authority. (release notes of v0.9.6)
+    LacksSecurityFixes,
+    /// The relay's read timeout closes the connection of a subscriber that sends nothing.
+    /// (rpc/ws/server.go `readPump`, optimism #1266)
+    DropsSubscribers,
+    /// The lack of [`Feature::UnhealthyUntilChecked`].
+    HealthyBeforeFirstCheck,
+    /// With round-robin transfers, an unhealthy leader stops its sequencer before it finds that no
+    /// other voter exists, and then acts as a follower. (conductor/service.go, optimism #24599)
+    HaltsSingleVoter,
 }
 
 impl Fault {
-    pub(super) const ALL: [Fault; 2] = [Fault::IgnoresIsthmusHead, Fault::SnapshotNeedsBlock];
+    pub(super) const ALL: [Fault; 8] = [
+        Fault::IgnoresIsthmusHead,
+        Fault::SnapshotNeedsBlock,
+        Fault::RejectsUnknownRollupFields,
+        Fault::RemovedLeaderStopsRaft,
+        Fault::LacksSecurityFixes,
+        Fault::DropsSubscribers,
+        Fault::HealthyBeforeFirstCheck,
+        Fault::HaltsSingleVoter,
+    ];
 
     /// Returns the releases that have the fault.
     pub(crate) const fn releases(self) -> ReleaseRange {
         match self {
             Fault::IgnoresIsthmusHead => const { ReleaseRange::up_to("v0.3.0") },
             Fault::SnapshotNeedsBlock => const { ReleaseRange::up_to("v0.9.8-rc.2") },
+            Fault::RejectsUnknownRollupFields => const { ReleaseRange::up_to("v0.9.3") },
+            Fault::RemovedLeaderStopsRaft => const { Feature::LeaderRemoval.releases().earlier() },
+            Fault::LacksSecurityFixes => const { ReleaseRange::up_to("v0.9.5") },
+            Fault::DropsSubscribers => const { ReleaseRange::since("v0.7.0").until("v0.9.8") },
+            Fault::HealthyBeforeFirstCheck => {
+                const { Feature::UnhealthyUntilChecked.releases().earlier() }
+            }
+            Fault::HaltsSingleVoter => const { ReleaseRange::since("v0.9.4-rc.1").until("v0.9.8") },
+        }
+    }
+
+    /// Returns the flags, without dashes, that expose a deployment to the fault. The list is empty
+    /// if no flag is needed.
+    pub(super) const fn flags(self) -> &'static [&'static str] {
+        match self {
+            Fault::DropsSubscribers => &["rollupboost.ws-url"],
+            Fault::HaltsSingleVoter => &["raft.round-robin-leader-transfer"],
+            _ => &[],
         }
     }
 
@@ -159,37 +209,25 @@ impl Fault {
                 "crashes at the first snapshot if no block has been committed, and does not start \
                  from an empty snapshot"
             }
-        }
-    }
-}
-
-/// A metric that upstream has removed.
-#[cfg(feature = "gate")]
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Removal {
-    pub(crate) name: &'static str,
-    /// The releases up to the last one that has it.
-    pub(crate) releases: ReleaseRange,
-}
-
-#[cfg(feature = "gate")]
-impl Removal {
-    /// (optimism #23114)
-    pub(crate) const METRICS: &[Removal] = &[
-        Removal::after("v1.19.6", "op_conductor_rpc_server_params_size_total"),
-        Removal::after(
-            "v1.19.6",
-            "op_conductor_rpc_server_request_duration_seconds",
-        ),
-        Removal::after("v1.19.6", "op_conductor_rpc_server_requests_total"),
-        Removal::after("v1.19.6", "op_conductor_rpc_server_responses_total"),
-        Removal::after("v1.19.6", "op_conductor_rpc_server_results_size_total"),
-    ];
-
-    const fn after(last: &str, name: &'static str) -> Removal {
-        Removal {
-            name,
-            releases: ReleaseRange::up_to(last),
+            Fault::RejectsUnknownRollupFields => {
+                "exits if rollup.json has a field that it does not know"
+            }
+            Fault::RemovedLeaderStopsRaft => {
+                "shuts down Raft in a leader that removes itself, so that server cannot be added \
+                 again without a restart"
+            }
+            Fault::LacksSecurityFixes => {
+                "lacks upstream's security fixes for Go, for dependencies, and for a compromised \
+                 certificate authority (CVE-2026-111943)"
+            }
+            Fault::DropsSubscribers => "disconnects the subscribers of flashblocks every 30 s",
+            Fault::HealthyBeforeFirstCheck => {
+                "reports a server as healthy before its first health check"
+            }
+            Fault::HaltsSingleVoter => {
+                "halts the chain if round-robin transfers are on and the only voter is unhealthy \
+                 for a moment"
+            }
         }
     }
 }

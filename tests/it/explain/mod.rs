@@ -1,6 +1,7 @@
 //! `explain` finds entries by error code, log line and keyword, and prints them as plain text.
 
 mod logs;
+mod release_changes;
 mod search;
 
 use std::path::Path;

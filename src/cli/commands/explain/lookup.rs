@@ -1,7 +1,9 @@
 //! Finds the catalog entries and the sections of the manual that match a query, and the entries
 //! that occur in a log.
 
+use super::release_changes;
 use super::unknown_name::{find_code_like_word, is_manual_reference};
+use crate::payload::ReleaseChanges;
 use crate::report::explain::{Explanation, all, find, find_check, titled};
 use crate::report::log_scan::{self, LogScan};
 use crate::report::manual::{self, Section};
@@ -74,12 +76,27 @@ pub(super) enum Lookup {
     Manual {
         documents: Vec<Section>,
     },
+    /// The changes between two releases of op-conductor.
+    ReleaseChanges {
+        release_changes: ReleaseChanges,
+        /// Always empty. Every result of a search has this key in the JSON output.
+        symptoms: Vec<&'static Symptom>,
+    },
     /// The entries for the lines of a log, in the order of the scan.
     Log {
         symptoms: Vec<&'static Symptom>,
         #[serde(rename = "occurrences", serialize_with = "serialize_occurrences")]
         scan: LogScan,
     },
+}
+
+impl From<ReleaseChanges> for Lookup {
+    fn from(release_changes: ReleaseChanges) -> Lookup {
+        Lookup::ReleaseChanges {
+            release_changes,
+            symptoms: Vec::new(),
+        }
+    }
 }
 
 /// The lines of a log that have one cause, in the JSON output.
@@ -157,6 +174,9 @@ pub(super) fn look_up(query: &str) -> Option<Lookup> {
     }
     if find_code_like_word(query).is_some() {
         return None;
+    }
+    if let Some(changes) = release_changes::look_up_question(query) {
+        return Some(Lookup::from(changes));
     }
     if let Some(procedure) = symptoms::find_procedure(query) {
         return Some(document_result(procedure, query));

@@ -1,9 +1,10 @@
 //! The `explain` subcommand, which looks up an error code, a `gate` check, a log message, a
-//! symptom or a document of the manual.
+//! symptom, a document of the manual, or the changes between two releases of op-conductor.
 
 mod command_reference;
 mod lookup;
 mod markdown_to_text;
+mod release_changes;
 mod text;
 mod unknown_name;
 
@@ -27,7 +28,7 @@ const DIAGNOSE_HINT: &str = "run `op-conductor-init status` to diagnose a runnin
                              `op-conductor-init verify DIR` to check a server's state, or \
                              `op-conductor-init explain manual` to list the guides";
 
-/// Explain an error code, a log message or a symptom, or print a runbook
+/// Explain an error code, a log message, a symptom or an upgrade
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -35,6 +36,7 @@ Examples:
   op-conductor-init explain \"chain stalled\"
   op-conductor-init explain \"unsafe head mismatch\"
   op-conductor-init explain encrypt backups
+  op-conductor-init explain v0.9.4..v0.9.9
   journalctl -u op-conductor -n 2000 | op-conductor-init explain -
   op-conductor-init explain runbooks/replace-server
   op-conductor-init explain manual
@@ -43,16 +45,16 @@ Examples:
 part of this program. Words that are not a known message are searched for in
 these documents, and the best matches are listed. For a log, the most severe
 problem is explained first, and messages that a healthy cluster logs too are
-only counted.
+only counted. FROM..TO lists what changes between two releases of op-conductor.
 
 Exit status:
   0  an entry or a section was found
-  2  nothing matches, or the error code, document or section does not exist")]
+  2  nothing matches, or the error code, document, section or release is unknown")]
 pub(crate) struct Options {
     /// Error code, log message, keywords or document. Examples are BOLT-017, disk full,
     /// runbooks/chain-halted, a state or an id in the output (degraded, quorum_lost), an alert
-    /// (OpConductorChainHalted) and a gate check (gate first-leader). Use - to read a log from
-    /// standard input [default: list all error codes]
+    /// (OpConductorChainHalted), a gate check (gate first-leader) and two releases
+    /// (v0.9.4..v0.9.9). Use - to read a log from standard input [default: list all error codes]
     #[allow(clippy::doc_markdown, reason = "this comment is help text")]
     #[arg(value_name = "ID|WORDS")]
     words: Vec<String>,
@@ -82,6 +84,8 @@ impl Options {
             look_up_log(&String::from_utf8_lossy(&input)).ok_or_else(|| {
                 Failure::new(anyhow!("the log has no known message")).hint(DIAGNOSE_HINT)
             })?
+        } else if let Some(changes) = release_changes::look_up_range(query.trim()) {
+            Lookup::from(changes?)
         } else {
             look_up(query.trim()).ok_or_else(|| not_found(query.trim()))?
         };

@@ -1,7 +1,7 @@
 //! The text output of `explain`.
 
 use super::lookup::{Lookup, distinct};
-use super::markdown_to_text;
+use super::{markdown_to_text, release_changes};
 use crate::cli::render::text::{paragraph, pluralize, table};
 use crate::report::explain::Explanation;
 use crate::report::log_scan::{LogScan, Occurrence};
@@ -49,6 +49,10 @@ pub(super) fn render(lookup: &Lookup) -> String {
             parts.join("\n")
         }
         Lookup::Manual { .. } => manual_index(),
+        Lookup::ReleaseChanges {
+            release_changes: changes,
+            ..
+        } => release_changes::render(changes),
         Lookup::Log { scan, .. } => log_report(scan),
     }
 }

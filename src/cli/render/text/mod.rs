@@ -7,7 +7,7 @@ mod tables;
 
 use std::fmt::Display;
 
-pub(crate) use tables::{fields, narrow_table, table};
+pub(crate) use tables::{fields, narrow_table, table, wrapped_table};
 
 use crate::raft::LogSummary;
 use crate::text::one_line;
@@ -85,6 +85,13 @@ pub(crate) fn wrap_lines(prefix: &str, indent: usize, lines: &[impl AsRef<str>])
         .break_words(false)
         .word_splitter(textwrap::WordSplitter::NoHyphenation);
     textwrap::fill(&lines.join("\n"), options).replace(UNBREAKABLE_SPACE, " ") + "\n"
+}
+
+/// Renders each item as a wrapped paragraph behind a dash, which `indent` precedes.
+pub(crate) fn bullet_list(indent: &str, items: &[String]) -> String {
+    let bullet = format!("{indent}- ");
+    let items = items.iter().map(|item| wrap(&bullet, bullet.len(), item));
+    items.collect()
 }
 
 /// Keeps each quoted `explain` command on one line, so that it can be pasted.

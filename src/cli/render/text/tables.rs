@@ -56,6 +56,31 @@ pub(crate) fn narrow_table(header: &[&str], rows: impl IntoIterator<Item = Vec<S
     text
 }
 
+/// Renders a table whose last column is prose, which is wrapped within that column. Each line begins
+/// with `indent`.
+pub(crate) fn wrapped_table<const N: usize>(
+    indent: &str,
+    header: [&str; N],
+    rows: impl Iterator<Item = [String; N]>,
+) -> String {
+    let mut lines = vec![Vec::from(header.map(str::to_uppercase))];
+    lines.extend(rows.map(Vec::from));
+
+    let mut text = String::new();
+    for cells in &lines {
+        let Some((prose, labels)) = cells.split_last() else {
+            continue;
+        };
+        let mut prefix = indent.to_owned();
+        for (column, label) in labels.iter().enumerate() {
+            let width = column_width(&lines, column).unwrap_or_default();
+            prefix += &format!("{:width$}  ", one_line(label));
+        }
+        text += &wrap(&prefix, prefix.len(), prose);
+    }
+    text
+}
+
 fn is_too_wide(text: &str) -> bool {
     text.lines().any(|line| line.chars().count() > MAX_COLUMNS)
 }
