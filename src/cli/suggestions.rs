@@ -11,7 +11,8 @@ use crate::payload::Release;
 
 /// The subcommands, each with other words for its job. clap would suggest a name that is merely
 /// spelled similarly.
-const SUBCOMMAND_SYNONYMS: [(&str, &[&str]); 17] = [
+const SUBCOMMAND_SYNONYMS: [(&str, &[&str]); 18] = [
+    ("explain", &["changelog", "changes"]),
     ("gate", &["test", "upgrade"]),
     ("generate", &["create", "init", "new"]),
     ("info", &["inspect", "show"]),
@@ -172,12 +173,39 @@ pub(super) fn url_tip(argument: &str, argv: &Argv<'_>) -> Option<String> {
 const GATE_FORMS: &str =
     "to test an upgrade, pass --upgrade OLD..NEW. To test one release, pass --target RELEASE";
 
-/// Returns a tip if the `argument` of `gate` that clap has rejected may be meant to name a release,
-/// as in `gate OLD NEW` or `gate --from OLD --to NEW`.
+const CHANGES_TIP: &str = "to see what changes between two releases of op-conductor, run \
+                           `op-conductor-init explain OLD..NEW`";
+
+/// Returns a tip if the `argument` of `gate` that clap has rejected has a known intention. Anything
+/// but a flag may be meant to name a release, as in `gate OLD NEW`.
 pub(super) fn gate_tip(argument: &str, argv: &Argv<'_>) -> Option<String> {
-    let may_name_release =
-        !argument.starts_with('-') || ["--from", "--to", "--old", "--new"].contains(&argument);
-    (argv.subcommand_name() == Some("gate") && may_name_release).then(|| GATE_FORMS.to_owned())
+    if argv.subcommand_name() != Some("gate") {
+        return None;
+    }
+    let tip = match argument {
+        "--from" | "--to" | "--old" | "--new" => GATE_FORMS,
+        "--dry-run" => CHANGES_TIP,
+        "--env-file" | "--settings" => "give op-conductor's settings in --conductor-settings",
+        "--markdown" => "to write Markdown, pass --format markdown, and append > FILE",
+        "--list-versions" | "--list-releases" => {
+            "to list the releases, run `op-conductor-init explain reference/compatibility#releases`"
+        }
+        _ if argument.starts_with('-') => return None,
+        _ => GATE_FORMS,
+    };
+    Some(tip.to_owned())
+}
+
+/// Returns a tip if the unknown subcommand `typed` may ask about an upgrade of op-conductor.
+pub(super) fn upgrade_tip(typed: &str) -> Option<String> {
+    match typed {
+        "changes" | "changelog" | "compare" | "diff" => Some(CHANGES_TIP.to_owned()),
+        "upgrade" => Some(
+            "for the steps of an upgrade, run `op-conductor-init explain guides/upgrade`"
+                .to_owned(),
+        ),
+        _ => None,
+    }
 }
 
 /// Returns a hint if `gate` has failed for a missing directory that is named like a release or

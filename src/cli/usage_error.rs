@@ -75,6 +75,9 @@ fn improve_suggestions(error: &mut clap::Error, argv: &Argv<'_>) {
             .or_else(|| suggestions::verify_tip(flag, argv))
             .or_else(|| suggestions::gate_tip(flag, argv));
     }
+    if let Some(ContextValue::String(typed)) = error.get(ContextKind::InvalidSubcommand) {
+        tip = tip.or_else(|| suggestions::upgrade_tip(typed));
+    }
     if error.kind() == ErrorKind::InvalidSubcommand {
         tip = tip.or_else(|| suggestions::nested_subcommands_tip(argv));
     }

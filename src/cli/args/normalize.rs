@@ -24,6 +24,8 @@ use crate::text::{find_placeholder, is_invisible, redact_url, split_list, trim_p
 /// The subcommands that refer to existing members, whose ids may look like placeholders.
 const SUBCOMMANDS_WITH_EXISTING_IDS: [&str; 4] = ["plan", "apply", "restore", "undo"];
 
+const REMOTE_STATE_HINT: &str = "the state is in files on each server, so no RPC can read it. To \
+                                 fetch a backup, run `ssh HOST op-conductor-init backup DIR - >NAME.tar.zst`";
 const STREAM_HINT: &str = "pass the path of a file or directory. If its name is -, write ./-";
 
 /// Normalizes all values of a command line.
@@ -185,6 +187,9 @@ impl Normalizer {
                 }
                 if self.is_backup_destination(arg) {
                     hints.push(upload_hint());
+                }
+                if is_state_dir(arg) && ["backup", "gate"].contains(&self.subcommand.as_str()) {
+                    hints.push(REMOTE_STATE_HINT.into());
                 }
                 Failure::new(anyhow!(
                     "expected a local path, found a URL or a remote path such as HOST:PATH"

@@ -21,6 +21,11 @@ fn wrong_guess_leads_to_the_right_form() {
         ("backup list", "backups list"),
         ("backup state backups --keep 3", "backups prune"),
         ("diff a b", "log diff"),
+        ("diff v0.9.4 v0.9.9", "explain OLD..NEW"),
+        ("changes v0.9.4..v0.9.9", "explain OLD..NEW"),
+        ("upgrade --to v0.9.9", "explain guides/upgrade`"),
+        ("member upgrade a", "explain guides/upgrade`"),
+        ("backup http://127.0.0.1:0 backups", "ssh HOST"),
         ("member list http://127.0.0.1:0", "--conductor-rpc"),
         ("status seq-1", "http://HOST:8547"),
         ("status 127.0.0.1", "http://127.0.0.1:8547"),
@@ -54,6 +59,25 @@ fn releases_without_their_flag_lead_to_upgrade_and_target() {
     for line in ["gate missing", "gate --formt json"] {
         let output = run_line(temp_dir().path(), line).expect_exit(2);
         assert!(!output.stderr.contains("--upgrade"), "{output}");
+    }
+}
+
+#[cfg(feature = "gate")]
+#[test]
+fn wrong_argument_of_gate_leads_to_the_right_form() {
+    for (line, suggestion) in [
+        ("gate --list-versions", "reference/compatibility#releases"),
+        ("gate --env-file conductor.env", "--conductor-settings"),
+        (
+            "gate --upgrade v0.9.4..v0.9.9 --dry-run",
+            "explain OLD..NEW",
+        ),
+        ("gate --markdown report.md", "--format markdown"),
+        ("gate http://127.0.0.1:0", "op-conductor-init backup"),
+    ] {
+        run_line(temp_dir().path(), line)
+            .expect_exit(2)
+            .expect_in_stderr(suggestion);
     }
 }
 
