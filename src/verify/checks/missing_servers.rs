@@ -59,10 +59,17 @@ pub(crate) fn check_quorum_present(nodes: &[&Node], is_single_server: bool) -> O
     } else {
         Severity::Error
     };
+    let message = match voters.usable[..] {
+        [id] if is_single_server => format!(
+            "only {id} was checked, so the quorum of {} of {} voters was not checked",
+            voters.quorum, voters.total
+        ),
+        _ => voters.describe_shortfall(),
+    };
     Some(Finding::with_severity(
         FindingId::QuorumNotPresent,
         severity,
-        voters.describe_shortfall(),
+        message,
     ))
 }
 

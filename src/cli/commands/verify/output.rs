@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::html;
 use super::options::CheckOptions;
 use super::summary::{Headline, LiveState};
-use super::text::{TextReport, join_sections, set_quiet_report};
+use super::text::{TextReport, is_shown_by_table, join_sections, set_quiet_report};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::actions::RenderedPlan;
 use crate::cli::render::cluster_status::{self, ClusterReport};
@@ -227,13 +227,17 @@ pub(super) fn print_for_github(
     outcome: &StateCheckOutcome<'_>,
     headline: &Headline,
 ) -> Result<(), Failure> {
-    let findings = &outcome.report.findings;
+    let mut findings = outcome.report.findings.clone();
+    // The backup of one server is an ordinary input, and the headline counts the checked servers.
+    if outcome.report.forecast.is_single_server {
+        findings.retain(|finding| !is_shown_by_table(finding));
+    }
     github::add_summary(&github::verify_summary(
         headline.word,
         &headline.summary,
-        findings,
+        &findings,
     ))?;
-    let mut annotations = github::finding_annotations(findings);
+    let mut annotations = github::finding_annotations(&findings);
     // Otherwise, the annotations of a failed step would not say why it failed.
     if outcome.verdict != Verdict::Passed && outcome.report.counts().errors == 0 {
         let title = format!("verify: {}", headline.word.as_str());

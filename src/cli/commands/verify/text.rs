@@ -406,7 +406,7 @@ fn has_generic_fix(finding: &Finding) -> bool {
 }
 
 /// Returns whether the finding only says that some members were not checked, as the summary does.
-fn is_shown_by_table(finding: &Finding) -> bool {
+pub(super) fn is_shown_by_table(finding: &Finding) -> bool {
     finding.severity == Severity::Note
         && finding.is_any(&[FindingId::QuorumNotPresent, FindingId::MembersNotChecked])
 }
