@@ -24,6 +24,7 @@ DEFERRED_ORACLE_TESTS=(
     cluster_status::profiles::follower_is_not_ready_
     cluster_status::simulated_cluster_
     cluster_status::unusual_environments_
+    cluster_status::upgrade_guide::
     failover_rehearsal::all_mistakes::
     gate_verdicts::verdict_
     handover::
