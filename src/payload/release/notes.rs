@@ -135,8 +135,10 @@ impl Deadline {
 }
 
 /// The releases of op-conductor that have produced blocks with a real op-node in this project's
-/// tests, each with the releases of that op-node. (docs/development/measurements.md)
+/// tests, each with the releases of that op-node. (docs/development/measurements.md,
+/// tests/oracle/cluster_status/upgrade_guide.rs)
 const TESTED_OP_NODES: &[(Release, &[&str])] = &[
+    (row("v0.9.3"), &["v1.19.6"]),
     (row("v0.9.4"), &["v1.19.6"]),
     (row("v0.9.9"), &["v1.19.6", "v1.22.0"]),
 ];
