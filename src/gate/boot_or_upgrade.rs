@@ -41,6 +41,12 @@ pub enum ParseUpgradeError {
     /// The text does not consist of two targets.
     #[error("expected FROM..TO, found {found:?}")]
     NotTwo { found: String },
+    /// The separator occurs more than once, as it does if the path of a program contains it.
+    #[error(
+        "expected `..` only between FROM and TO, found {found:?}; name a program in a parent \
+         directory by its absolute path"
+    )]
+    SeveralSeparators { found: String },
     /// One side is not a target.
     #[error(transparent)]
     Target(#[from] ParseTargetError),
@@ -52,13 +58,18 @@ pub enum ParseUpgradeError {
 impl FromStr for Upgrade {
     type Err = ParseUpgradeError;
 
-    /// Parses `FROM..TO`, where each side is a target or an image. The upgrade includes a rollback.
+    /// Parses `FROM..TO`, where each side is a target. The upgrade includes a rollback.
     fn from_str(text: &str) -> Result<Upgrade, ParseUpgradeError> {
         let Some((from, to)) = text.split_once("..") else {
             return Err(ParseUpgradeError::NotTwo {
                 found: text.to_owned(),
             });
         };
+        if to.contains("..") {
+            return Err(ParseUpgradeError::SeveralSeparators {
+                found: text.to_owned(),
+            });
+        }
         let from = parse_target_or_image(from)?;
         let to = parse_target_or_image(to)?;
         if from.has_conductor() != to.has_conductor() {
@@ -121,13 +132,13 @@ impl Job {
     }
 }
 
-/// Returns whether a target requests pre-votes before an election, or `None` for an image, whose
-/// Raft version is unknown.
+/// Returns whether a target requests pre-votes before an election, or `None` if its Raft version
+/// is unknown.
 fn uses_pre_vote(target: &Target) -> Option<bool> {
     match target {
         Target::Raft(version) => Some(*version != "1.6.1"),
         Target::Conductor(release) => Some(release.raft != "1.6.1"),
-        Target::Image(_) => None,
+        Target::Image(_) | Target::Program(_) => None,
     }
 }
 
@@ -181,6 +192,22 @@ mod tests {
             upgrade_job("op-conductor/v0.9.6..op-conductor/v0.9.4").to_string(),
             "op-conductor:v0.9.6..op-conductor:v0.9.4"
         );
+    }
+
+    #[test]
+    fn program_can_be_on_either_side_unless_its_path_has_the_separator() {
+        for (from, to) in [
+            ("./old", "./new"),
+            ("v0.9.4", "./new"),
+            ("/a/old", "v0.9.4"),
+        ] {
+            let upgrade: Upgrade = format!("{from}..{to}").parse().unwrap();
+            assert_eq!(upgrade.from, from.parse().unwrap());
+            assert_eq!(upgrade.to, to.parse().unwrap());
+        }
+        for text in ["../old..v0.9.4", "v0.9.4..../new", "./a/../old.../new"] {
+            assert!(parse_error(text).contains("absolute path"), "{text}");
+        }
     }
 
     #[test]

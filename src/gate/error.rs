@@ -9,6 +9,11 @@ use crate::durable::IoError;
 use crate::raft::Configuration;
 use crate::state::{self, dir};
 
+/// The way forward if the command of an image starts another program than op-conductor.
+const NAME_THE_PROGRAM: &str = "if the image has op-conductor beside other programs, name it in \
+    --conductor-settings: as the container's entry point, or in a list as a last line such as \
+    /app/op-conductor, with `export` before each variable";
+
 /// Errors that prevent the gate from copying a state, or from starting or querying a cluster.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -59,6 +64,17 @@ pub enum Error {
     /// An image is missing and cannot be pulled or built.
     #[error("cannot use image {image}: {reason}")]
     NoImage { image: String, reason: Cause },
+    /// The file of a target cannot be read.
+    #[error("cannot read the program: {reason}")]
+    UnreadableProgram { reason: String },
+    /// The file of a target does not print op-conductor's help in an empty image.
+    #[error(
+        "{} does not run as op-conductor in an empty container ({reason}). gate needs a statically \
+         linked program for Linux and the Docker host's processor. Build it with CGO_ENABLED=0 \
+         GOOS=linux, or test an image that has its libraries",
+        path.display()
+    )]
+    UnusableProgram { path: PathBuf, reason: String },
     /// A temporary file or directory could not be read or written.
     #[error(transparent)]
     Io(#[from] IoError),
@@ -296,11 +312,11 @@ pub enum Cause {
         nearest: &'static str,
         pull_errors: String,
     },
-    /// The registry now has another image under the tag `name` than the daemon.
+    /// The registry has another image under the tag `name` than the daemon. Either may be newer.
     #[error(
-        "the tag has moved in the registry, and the local image is an earlier one; run \
-         `docker pull {name}` to test the current image, or pass {local_id} instead of the name to \
-         test the local one"
+        "the local image differs from the one that the registry has under this tag; to test the \
+         local image, pass {local_id} instead of the name; to test the registry's, run \
+         `docker pull {name}`, which replaces the local image under that name"
     )]
     TagMoved { name: String, local_id: String },
     /// Go, or the shell that calls it, could not be started.
@@ -313,7 +329,10 @@ pub enum Cause {
     #[error("{output}; install Go 1.26 or newer to build without pulling an image")]
     Docker { output: String },
     /// The image does not contain op-conductor.
-    #[error("the image is not op-conductor (its --help does not list --raft.server.id)")]
+    #[error(
+        "the image's command is not op-conductor, because its --help does not list \
+         --raft.server.id; {NAME_THE_PROGRAM}"
+    )]
     NotOpConductor,
     /// There was no HTTP response.
     #[error("no response")]
@@ -331,12 +350,30 @@ pub enum Cause {
         found: String,
     },
     /// The image does not say which program to run.
-    #[error("the image has neither an ENTRYPOINT nor a CMD")]
+    #[error("the image has neither an ENTRYPOINT nor a CMD; {NAME_THE_PROGRAM}")]
     NoCommand,
     /// The name of the container's user cannot be resolved.
     #[error("the image's /etc/passwd does not list the user {name}; pass --user with a number")]
     UnknownUser { name: String },
     /// The image's program failed when it was run with `--help`.
-    #[error("the image is not op-conductor, or cannot be executed on this host: {last_line}")]
+    #[error(
+        "the image's command is not op-conductor, or cannot be executed on this host \
+         ({last_line}); {NAME_THE_PROGRAM}"
+    )]
     HelpFailed { last_line: String },
+    /// The deployment starts `program` from a volume, and the user has not accepted that.
+    #[error(
+        "the deployment takes {program} from a volume, and not from the image; pass that file to \
+         --target, or pass {accept_flag} to test the image's own op-conductor"
+    )]
+    ProgramOnVolume {
+        program: String,
+        accept_flag: String,
+    },
+    /// The servers of the settings start different op-conductors of one image.
+    #[error(
+        "the servers start different builds of op-conductor; pass a file with the servers of one \
+         build"
+    )]
+    SeveralPrograms,
 }

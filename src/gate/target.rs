@@ -1,6 +1,7 @@
 //! The programs that the gate can boot, and the parsing of their names.
 
 use std::fmt;
+use std::path::PathBuf;
 use std::str::FromStr;
 
 use crate::payload::{Release, TestStatus, UnknownRelease};
@@ -8,12 +9,9 @@ use crate::payload::{Release, TestStatus, UnknownRelease};
 /// The versions of hashicorp/raft against which the oracle can be built.
 pub(crate) const RAFT_VERSIONS: [&str; 4] = ["1.6.1", "1.7.1", "1.7.3", "1.8.0"];
 
-/// The advice for a user who has a binary of op-conductor instead of an image.
-pub(crate) const BUILD_IMAGE_HINT: &str =
-    "to test a binary, build an image of it, as `explain guides/test-a-fork` shows";
-
 /// A program that the gate boots on the state.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Target {
     /// A Raft-only node: the oracle with this version of hashicorp/raft, without op-conductor.
     Raft(&'static str),
@@ -22,6 +20,8 @@ pub enum Target {
     Conductor(Release),
     /// The op-conductor image with this name.
     Image(String),
+    /// The file with a statically linked op-conductor for Linux, which runs in an empty image.
+    Program(PathBuf),
 }
 
 /// The error for text that does not name a target.
@@ -34,8 +34,8 @@ pub enum ParseTargetError {
     Raft { found: String },
     /// The release of op-conductor is unknown.
     #[error(
-        "{0}; you can also pass an image as NAME:TAG, raft:<version>, or FROM..TO to --upgrade; \
-         {BUILD_IMAGE_HINT}"
+        "{0}; you can also pass an image as NAME:TAG, a program as ./PATH, raft:<version>, or \
+         FROM..TO to --upgrade"
     )]
     Release(#[from] UnknownRelease),
 }
@@ -43,8 +43,15 @@ pub enum ParseTargetError {
 impl FromStr for Target {
     type Err = ParseTargetError;
 
-    /// Parses an image name, `latest`, `raft:<version>` or the name of a release.
+    /// Parses the path of a program, an image name, `latest`, `raft:<version>` or the name of a
+    /// release. A path begins with `/`, `./` or `../`, as no other name does.
     fn from_str(text: &str) -> Result<Target, ParseTargetError> {
+        if ["/", "./", "../"]
+            .iter()
+            .any(|start| text.starts_with(start))
+        {
+            return Ok(Target::Program(text.into()));
+        }
         if is_image_reference(text) {
             return Ok(Target::Image(text.to_owned()));
         }
@@ -96,7 +103,17 @@ impl Target {
     pub fn release(&self) -> Option<Release> {
         match self {
             Target::Conductor(release) => Some(*release),
-            Target::Raft(_) | Target::Image(_) => None,
+            Target::Raft(_) | Target::Image(_) | Target::Program(_) => None,
+        }
+    }
+
+    /// Returns whether the gate builds the target's image, whose command and user therefore say
+    /// nothing about a deployment.
+    pub(super) fn has_own_image(&self) -> bool {
+        match self {
+            Target::Raft(_) | Target::Program(_) => true,
+            Target::Conductor(release) => release.is_buildable(),
+            Target::Image(_) => false,
         }
     }
 
@@ -105,7 +122,7 @@ impl Target {
         match self {
             Target::Conductor(own) => own.name == release.name,
             Target::Image(image) => release.images().contains(image),
-            Target::Raft(_) => false,
+            Target::Raft(_) | Target::Program(_) => false,
         }
     }
 
@@ -128,6 +145,7 @@ impl fmt::Display for Target {
             Target::Raft(version) => write!(f, "raft:{version}"),
             Target::Conductor(release) => write!(f, "op-conductor:{}", release.name),
             Target::Image(image) => f.write_str(image),
+            Target::Program(path) => path.display().fmt(f),
         }
     }
 }
@@ -171,12 +189,20 @@ mod tests {
         );
         let error = parse_error("v2");
         assert!(error.contains("v0.9.3, v0.9.4"), "{error}");
-        for text in ["myfork", "./bin/op-conductor"] {
+        for text in ["myfork", "bin/conductor"] {
             let error = parse_error(text);
             assert!(
-                error.contains("NAME:TAG") && error.contains("build an image"),
+                error.contains("NAME:TAG") && error.contains("./PATH"),
                 "{error}"
             );
+        }
+    }
+
+    #[test]
+    fn path_names_a_program_whatever_it_ends_in() {
+        for text in ["./op-conductor", "../bin/v0.9.4", "/opt/a:1", "./a@b"] {
+            assert_eq!(text.parse(), Ok(Target::Program(text.into())));
+            assert_eq!(canonical_name(text), text);
         }
     }
 

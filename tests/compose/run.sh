@@ -80,6 +80,7 @@ create_project
 if [[ $PART =~ ^(all|settings)$ ]]; then
     need_rust
     test_step gate_reads_random_files_as_compose_does
+    test_step gate_starts_the_program_that_compose_starts
 fi
 if [ "$PART" = settings ]; then
     SCENARIOS=(initial_leader_starts_the_chain gate_applies_the_settings_of_a_running_server)

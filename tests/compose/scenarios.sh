@@ -94,6 +94,12 @@ gate_applies_the_settings_of_a_running_server() {
     expect_same_settings rendered.yaml settings.list
 }
 
+gate_starts_the_program_that_compose_starts() {
+    local output
+    output=$(cargo test --locked --features gate --test oracle -- --ignored verdict_agrees_with_compose_for_every_command_and_image)
+    expect_contains " 1 passed" "$output"
+}
+
 gate_reads_random_files_as_compose_does() {
     local output
     output=$(cargo test --locked --features gate --lib -- --ignored random_files_are_read_as_compose_reads_them)

@@ -55,7 +55,7 @@ def compare_saved_settings() -> None:
     """Checks that `gate` applies the same settings from the objects and from what their pods got."""
     for name, flags, least_count in [("server", [], 4), ("layered", [ACCEPT_FIXTURE], 12)]:
         from_objects = applied_settings(f"{name}.yaml", flags)
-        from_pod = applied_settings(f"{name}.list", [])
+        from_pod = applied_settings(f"{name}.list", [] if name == "server" else ["--accept=untested:required-flags"])
         print(f"gate applies from {name}.yaml: {' '.join(from_objects)}")
         expect(from_objects == from_pod, f"gate applies what the pod got: {' '.join(from_pod)}")
         expect(len(from_pod) >= least_count, f"gate applies at least {least_count} settings")
@@ -63,6 +63,7 @@ def compare_saved_settings() -> None:
 
 def applied_settings(file: str, flags: list[str]) -> list[str]:
     command = [str(paths.PROGRAM), "gate", "--sample", "--checks=none", "--json", f"--conductor-settings={SAVED / file}", *flags]
+    command += ["--target=v0.9.4"]
     result = subprocess.run(command, capture_output=True, text=True, check=False)
     expect(result.returncode == 0, f"gate passes with {file}:\n{result.stdout}{result.stderr}")
     return sorted(json.loads(result.stdout)["targets"][0]["applied_settings"])

@@ -849,6 +849,7 @@ fn unknown_rollup_field_or_flag_fails_the_release_and_rpc_urls_are_ignored() {
         rollup_path.to_str().unwrap(),
         "--conductor-settings",
         settings_path.to_str().unwrap(),
+        "--accept=untested:required-flags",
         "--format",
         "json",
     ];

@@ -18,6 +18,8 @@ use crate::common::{assert_matches_schema, temp_dir};
 use crate::gate_defects::BrokenRelease;
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
+/// The flag that lets a settings file have only the settings that a test is about.
+const PARTIAL: &str = "--accept=untested:required-flags";
 
 /// A working directory with generated state in `raft-state`.
 pub(crate) struct Workspace {
@@ -141,7 +143,12 @@ fn a_release_that_ignores_the_paused_variable_fails_at_its_first_start() {
         (format!("--target={}", release.image), "boot"),
         (format!("--upgrade=v0.9.4..{}", release.image), "upgrade-1"),
     ] {
-        let args = [&job, "--conductor-settings=settings", "--checks=none"];
+        let args = [
+            &job,
+            "--conductor-settings=settings",
+            PARTIAL,
+            "--checks=none",
+        ];
         let report = workspace.run_gate_json(&args, 1);
         assert_eq!(checks_with_outcome(&report, "failed"), [check]);
         assert!(verdict(&report).contains("--paused"), "{report:#}");
@@ -209,7 +216,12 @@ fn an_upgrade_that_removes_the_flag_of_a_check_fails_and_warns_about_that_check(
 fn a_change_is_only_a_note_if_it_is_accepted_or_the_settings_avoid_it() {
     let release = BrokenRelease::build("changes-default-port");
     let workspace = Workspace::new(&["a"]);
-    fs::write(workspace.path("settings"), "--rpc.port=9000").unwrap();
+    let settings = include_str!("../../deploy/systemd/op-conductor.env");
+    fs::write(
+        workspace.path("settings"),
+        format!("{settings}--rpc.port=9000"),
+    )
+    .unwrap();
     let upgrade = format!("--upgrade=v0.9.4..{}", release.image);
     for (flag, config, status) in [
         (Some("--accept=default:rpc.port"), "", "accepted"),
@@ -244,6 +256,7 @@ fn advice_for_servers_that_differ_keeps_the_accepted_names_of_the_configuration(
     )
     .unwrap();
     let mut args = vec![
+        "--target=v0.9.4",
         "--conductor-settings=settings",
         "--checks=none",
         "--fail-on=warning",
@@ -338,6 +351,7 @@ fn a_hidden_flag_does_not_count_as_removed() {
     let args = [
         &format!("--upgrade=v0.9.4..{}", release.image),
         "--conductor-settings=settings",
+        PARTIAL,
         "--checks=none",
         "--no-rollback",
         "--fail-on=warning",
@@ -358,7 +372,7 @@ fn a_release_without_the_chain_flags_fails_only_if_the_settings_have_one() {
     workspace.run_gate_json(&[&target, "--checks=none"], 0);
 
     fs::write(workspace.path("settings"), "--network=op-mainnet").unwrap();
-    let report = workspace.run_gate_json(&[&target, "--conductor-settings=settings"], 1);
+    let report = workspace.run_gate_json(&[&target, "--conductor-settings=settings", PARTIAL], 1);
     assert!(verdict(&report).contains("--network"), "{report:#}");
 }
 
@@ -456,7 +470,8 @@ fn settings_in_yaml_reach_the_release_or_are_listed_as_ignored() {
     let yaml =
         "environment:\n  OP_CONDUCTOR_RAFT_LEASE_TIMEOUT: '1.5s'\n  OP_CONDUCTOR_RPC_PORT: '1'\n";
     fs::write(workspace.path("settings"), yaml).unwrap();
-    let report = workspace.run_gate_json(&["--conductor-settings", "settings"], 1);
+    let flags = ["--target=v0.9.4", "--conductor-settings=settings", PARTIAL];
+    let report = workspace.run_gate_json(&flags, 1);
     assert_eq!(
         checks_with_outcome(&report, "failed"),
         ["boot"],
@@ -477,9 +492,7 @@ fn settings_in_yaml_reach_the_release_or_are_listed_as_ignored() {
         "OP_CONDUCTOR_RAFT_LEASE_TIMEOUT 5s",
     )
     .unwrap();
-    workspace
-        .run_gate(&["--conductor-settings", "settings"])
-        .expect_exit(2);
+    workspace.run_gate(&flags).expect_exit(2);
 }
 
 #[test]
@@ -499,6 +512,7 @@ fn health_settings_and_the_bootstrap_flag_of_a_deployment_are_tested() {
     let flags = [
         &format!("--target={}", release.image),
         "--conductor-settings=settings",
+        PARTIAL,
         "--checks=unhealthy,restart",
     ];
     let report = workspace.run_gate_json(&flags, 0);
@@ -557,7 +571,7 @@ fn renamed_variable_of_the_settings_fails_the_release_until_it_is_accepted() {
     fs::write(workspace.path("settings"), "OP_CONDUCTOR_PAUSED=false").unwrap();
     let target = format!("--target={}", release.image);
     let upgrade = format!("--upgrade=v0.9.4..{}", release.image);
-    let flags = ["--conductor-settings=settings", "--checks=none"];
+    let flags = ["--conductor-settings=settings", PARTIAL, "--checks=none"];
     let accept = "--accept=unread:OP_CONDUCTOR_PAUSED";
 
     let summary = workspace
@@ -596,7 +610,8 @@ fn flag_that_upstream_has_removed_fails_the_release_that_lacks_it() {
     let workspace = Workspace::new(&["a"]);
     let settings = "op-conductor --healthcheck.interval=1 --supervisor.rpc=http://localhost:9546";
     fs::write(workspace.path("settings"), settings).unwrap();
-    let report = workspace.run_gate_json(&["--conductor-settings=settings"], 1);
+    let flags = ["--target=v0.9.4", "--conductor-settings=settings", PARTIAL];
+    let report = workspace.run_gate_json(&flags, 1);
     assert_eq!(checks_with_outcome(&report, "failed"), ["boot"]);
     assert!(verdict(&report).contains("--supervisor.rpc"), "{report:#}");
 }
@@ -605,7 +620,13 @@ fn flag_that_upstream_has_removed_fails_the_release_that_lacks_it() {
 fn state_without_a_head_passes_with_the_settings_of_a_migration() {
     let workspace = Workspace::generate(&["a"], &[]);
     fs::write(workspace.path("settings"), "OP_CONDUCTOR_PAUSED=true").unwrap();
-    workspace.run_gate_json(&["--conductor-settings=settings", "--checks=none"], 0);
+    let flags = [
+        "--target=v0.9.4",
+        "--conductor-settings=settings",
+        PARTIAL,
+        "--checks=none",
+    ];
+    workspace.run_gate_json(&flags, 0);
 }
 
 #[test]

@@ -9,7 +9,7 @@ print_settings_command() {
 # applied_settings FILE: prints the settings of a file that gate applies. Fails unless the default release passes with them.
 applied_settings() {
     local report
-    if ! report=$("$PROGRAM" gate --sample --checks none --fail-on warning --json --conductor-settings "$1"); then
+    if ! report=$("$PROGRAM" gate --sample --target v0.9.4 --checks none --fail-on warning --json --conductor-settings "$1"); then
         echo "$report" >&2
         return 1
     fi

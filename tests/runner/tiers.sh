@@ -58,6 +58,7 @@ LONG_RANDOM_TESTS=(
 MANUAL_TESTS=(
     bad_input::fuzz_corpus::long_log
     gate::settings::parse::tests::compose_config::random_files_are_read_as_compose_reads_them
+    gate_environment::commands::verdict_agrees_with_compose_for_every_command_and_image
     gate_defects::every_defect_fails_its_check
     recover::conductor::v1_19_6_sequences_after_a_recovery
 )

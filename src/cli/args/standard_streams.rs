@@ -23,7 +23,7 @@ pub(super) enum StreamSupport {
 pub(super) fn stream_support(subcommand: &str, arg: &Arg) -> StreamSupport {
     match (subcommand, arg.get_id().as_str()) {
         (_, "members" | "expect" | "unsafe_head")
-        | ("gate", "rollup_config" | "conductor_settings")
+        | ("gate", "rollup_config" | "conductor_settings" | "old_conductor_settings")
         | ("recover plan", "inputs" | "op_nodes")
         | ("recover apply", "plan")
         | ("log import", "file")

@@ -3,18 +3,16 @@
 
 use std::collections::BTreeSet;
 
-use super::exit::find_reason;
 use super::node_spec::{NodeSpec, STORAGE_DIR};
 use super::sequencer_containers::SequencerUrls;
-use crate::gate::container::{Container, ContainerSpec, redact_log_line};
+use super::trial_run::{TrialRun, run_help};
 use crate::gate::docker::network::Network;
 use crate::gate::image::Image;
 use crate::gate::interface::conductor_help::{
     FlagDefaults, FlagVariables, parse_flag_defaults, parse_flag_variables,
 };
 use crate::gate::settings::{Phase, ReleaseSettings};
-use crate::gate::target::Target;
-use crate::gate::{Cause, Error, START_TIMEOUT, owned_arguments, poll_until};
+use crate::gate::{Cause, Error, owned_arguments};
 use crate::payload::{Feature, Release};
 
 /// The path of the rollup configuration in the container, without the leading slash.
@@ -63,38 +61,11 @@ impl ConductorImage {
                 command_prefix,
                 ..image.clone()
             };
-            let HelpRun {
-                lines,
-                uid,
-                has_failed,
-            } = run_help(&image, Vec::new(), network).await?;
-            let flags: BTreeSet<String> = lines
-                .iter()
-                .flat_map(|line| parse_flag_names(line))
-                .map(str::to_owned)
-                .collect();
-            if flags.contains("raft.server.id") {
-                let version = parse_version(&lines);
-                return Ok(ConductorImage {
-                    image,
-                    release: version.as_deref().and_then(find_listed_release),
-                    version,
-                    flags,
-                    hidden_flags: BTreeSet::new(),
-                    flag_defaults: parse_flag_defaults(&lines),
-                    variables: parse_flag_variables(&lines),
-                    uid,
-                    settings: ReleaseSettings::default(),
-                    phase: Phase::Checks,
-                    rollup_config: MINIMAL_ROLLUP_CONFIG.to_vec(),
-                });
+            let help = run_help(&image, Vec::new(), network).await?;
+            match ConductorImage::from_help(&image, &help) {
+                Ok(program) => return Ok(program),
+                Err(cause) => reason = cause,
             }
-            reason = match find_reason(&lines) {
-                Some(line) if has_failed => Cause::HelpFailed {
-                    last_line: redact_log_line(&line),
-                },
-                _ => Cause::NotOpConductor,
-            };
         }
         Err(Error::NoImage {
             image: image.name,
@@ -102,18 +73,43 @@ impl ConductorImage {
         })
     }
 
-    /// Describes the program in a target's image, which is op-conductor or a Raft-only node.
-    pub(crate) async fn for_target(
-        target: &Target,
-        image: Image,
-        network: &Network,
-    ) -> Result<ConductorImage, Error> {
-        if target.has_conductor() {
-            let mut program = ConductorImage::from_image(image, network).await?;
-            program.release = target.release().or(program.release);
-            return Ok(program);
+    /// Describes the program that has printed `help`. Fails if it is not op-conductor.
+    pub(in crate::gate) fn from_help(
+        image: &Image,
+        help: &TrialRun,
+    ) -> Result<ConductorImage, Cause> {
+        let lines = &help.lines;
+        let flags: BTreeSet<String> = lines
+            .iter()
+            .flat_map(|line| parse_flag_names(line))
+            .map(str::to_owned)
+            .collect();
+        if !flags.contains("raft.server.id") {
+            if help.has_failed() {
+                let last_line = help.reason();
+                return Err(Cause::HelpFailed { last_line });
+            }
+            return Err(Cause::NotOpConductor);
         }
+        let version = parse_version(lines);
         Ok(ConductorImage {
+            image: image.clone(),
+            release: version.as_deref().and_then(find_listed_release),
+            version,
+            flags,
+            hidden_flags: BTreeSet::new(),
+            flag_defaults: parse_flag_defaults(lines),
+            variables: parse_flag_variables(lines),
+            uid: help.uid,
+            settings: ReleaseSettings::default(),
+            phase: Phase::Checks,
+            rollup_config: MINIMAL_ROLLUP_CONFIG.to_vec(),
+        })
+    }
+
+    /// Describes the Raft-only node in `image`.
+    pub(in crate::gate) fn raft_only(image: Image) -> ConductorImage {
+        ConductorImage {
             image,
             version: None,
             flags: BTreeSet::new(),
@@ -125,7 +121,7 @@ impl ConductorImage {
             settings: ReleaseSettings::default(),
             phase: Phase::Checks,
             rollup_config: Vec::new(),
-        })
+        }
     }
 
     /// Returns whether the image contains a Raft-only node instead of op-conductor.
@@ -183,6 +179,9 @@ impl ConductorImage {
             return node.raft_only_arguments();
         }
         let mut gate_arguments = self.base_arguments(node, urls);
+        if !self.settings.lacks_rollup_config {
+            gate_arguments.push(format!("--rollup.config=/{ROLLUP_CONFIG_PATH}"));
+        }
         let phase = if urls.is_stub {
             self.phase
         } else {
@@ -217,7 +216,6 @@ impl ConductorImage {
             format!("--execution.rpc={}", urls.execution_client),
             "--rpc.addr=0.0.0.0".to_owned(),
             format!("--rpc.port={}", self.image.rpc_port),
-            format!("--rollup.config=/{ROLLUP_CONFIG_PATH}"),
             format!(
                 "--rollup-boost.next-healthcheck-url={}/healthz.json",
                 urls.execution_client
@@ -239,7 +237,8 @@ fn find_listed_release(version: &str) -> Option<Release> {
         .filter(|release| version != PLACEHOLDER_VERSION && Release::all().contains(release))
 }
 
-/// Returns the arguments that may have to precede op-conductor's flags, most likely first.
+/// Returns the arguments that may have to precede op-conductor's flags, most likely first, if no
+/// container of the settings says how the image is started.
 ///
 /// The image's `CMD` comes first, because it names the program if the entry point is an init
 /// program, and otherwise has flags that a deployment without arguments gets. A last argument
@@ -258,41 +257,6 @@ fn possible_command_prefixes(image: &Image) -> Vec<Vec<String>> {
         prefixes.push(Vec::new());
     }
     prefixes
-}
-
-/// The result of running an image with `--help`.
-pub(crate) struct HelpRun {
-    pub lines: Vec<String>,
-    /// The id of the user that the container ran as.
-    uid: u64,
-    pub has_failed: bool,
-}
-
-/// Runs the image with `arguments`, followed by `--help`.
-pub(crate) async fn run_help(
-    image: &Image,
-    mut arguments: Vec<String>,
-    network: &Network,
-) -> Result<HelpRun, Error> {
-    arguments.push("--help".to_owned());
-    let spec = ContainerSpec {
-        image,
-        arguments,
-        host: None,
-        files: &[],
-        data_dir: None,
-    };
-    let container = Container::start(network, &network.next_name("help"), spec).await?;
-    let exit_code = poll_until(START_TIMEOUT, || container.exit_code()).await?;
-    let output = container.unredacted_lines().await?;
-    let mut lines = Vec::from_iter(output.into_iter().map(|line| line.text));
-    lines.retain(|line| !line.trim().is_empty());
-    container.remove().await?;
-    Ok(HelpRun {
-        lines,
-        uid: container.owner.uid,
-        has_failed: exit_code.is_some_and(|code| code != 0),
-    })
 }
 
 /// Returns the names of the long flags that appear in `text`, without their dashes.

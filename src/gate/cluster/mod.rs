@@ -11,3 +11,4 @@ pub(super) mod reported_member;
 mod rpc;
 pub(super) mod sequencer_containers;
 pub(super) mod stub_control;
+pub(super) mod trial_run;

@@ -23,7 +23,7 @@ const BOOT_NODE_HOST: &str = "bootnode.conduit.xyz";
 #[derive(Debug)]
 pub(in crate::gate) struct ContainerSpec<'a> {
     pub image: &'a Image,
-    /// The arguments that follow the image's entry point.
+    /// The arguments that follow the image's command.
     pub arguments: Vec<String>,
     /// The host name at which other containers reach this one. Without one, the container has no
     /// network.
@@ -81,18 +81,20 @@ impl ContainerSpec<'_> {
             user = format!("{}:{}", metadata.uid(), metadata.gid());
         }
 
+        let mut variables = self.image.variables.clone();
+        variables.extend(
+            self.image
+                .search_path
+                .iter()
+                .map(|path| format!("PATH={path}")),
+        );
         let mut request = ContainerCreateBody {
             user: Some(user),
-            env: Some(self.image.variables.clone()),
+            env: Some(variables),
             image: Some(self.image.id.clone()),
-            cmd: Some(
-                self.image
-                    .command_prefix
-                    .iter()
-                    .chain(&self.arguments)
-                    .cloned()
-                    .collect(),
-            ),
+            entrypoint: Some(self.image.command()),
+            cmd: Some(self.arguments.clone()),
+            working_dir: Some(self.image.working_dir.clone()),
             labels: Some(HashMap::from([(LABEL.to_owned(), network_name.to_owned())])),
             ..ContainerCreateBody::default()
         };
@@ -118,6 +120,7 @@ impl ContainerSpec<'_> {
             .collect();
         ContainerCreateBody {
             image: Some(self.image.id.clone()),
+            entrypoint: Some(self.image.command()),
             volumes: Some(volumes.into_iter().collect()),
             labels: Some(HashMap::from([(LABEL.to_owned(), network_name.to_owned())])),
             network_disabled: Some(true),
@@ -185,6 +188,9 @@ mod tests {
             id: "sha256:1".to_owned(),
             digests: Vec::new(),
             registry_error: None,
+            program_sha256: None,
+            working_dir: String::new(),
+            search_path: None,
             entry_point: vec!["/main".to_owned()],
             command_prefix: Vec::new(),
             user: Default::default(),

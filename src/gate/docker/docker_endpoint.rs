@@ -114,7 +114,7 @@ pub(crate) fn config_dir(variable: impl Fn(&str) -> Option<String>) -> PathBuf {
 
 /// Reads the endpoint of a context. Its directories are named after the hash of its name.
 fn read_context(store: &Path, name: &str) -> Result<Endpoint, String> {
-    let id = const_hex::encode(ring::digest::digest(&ring::digest::SHA256, name.as_bytes()));
+    let id = crate::gate::sha256(name.as_bytes());
     let metadata = store.join("meta").join(&id).join("meta.json");
     let url = read_string(&metadata, "/Endpoints/docker/Host")?
         .ok_or_else(|| format!("the Docker context {name:?} does not exist"))?;

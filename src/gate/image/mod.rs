@@ -1,7 +1,9 @@
 //! The Docker images that the gate boots. They are built from the oracle's sources on first use, or
-//! pulled if the user names an image, or a release that cannot be built.
+//! from the user's own program. They are pulled if the user names an image, or a release that cannot
+//! be built.
 
 mod builder;
+mod program;
 mod proxies;
 mod recipe;
 mod registry;
@@ -29,10 +31,16 @@ pub struct Image {
     pub(super) digests: Vec<String>,
     /// The reason why a copy from a registry could not be compared with what its tag names there.
     pub(super) registry_error: Option<String>,
+    /// The SHA-256 of the user's program, if the gate has built the image from it.
+    pub(super) program_sha256: Option<String>,
     pub(super) entry_point: Vec<String>,
     /// The arguments between the entry point and the gate's own. Initially, this is the image's
     /// `CMD`.
     pub(super) command_prefix: Vec<String>,
+    /// The working directory of the containers. It is empty for the root directory.
+    pub(super) working_dir: String,
+    /// The `PATH` of the containers, unless they get the engine's default.
+    pub(super) search_path: Option<String>,
     /// The user that the image's containers run as.
     pub(super) user: User,
     /// Whether the image's containers have a read-only root file system.
@@ -62,7 +70,7 @@ pub(crate) enum TargetMeaning {
         image: String,
         release: &'static str,
     },
-    /// The name is the path of a file, and the daemon has no such image.
+    /// The name is the path of a file that lacks its leading `./`, and the daemon has no such image.
     File,
 }
 
@@ -115,6 +123,7 @@ impl Image {
             }
             Target::Conductor(release) => registry::get_official(*release, progress).await,
             Target::Image(name) => registry::get_named(name, progress).await,
+            Target::Program(path) => program::get_for_program(path).await,
         }
     }
 
@@ -128,6 +137,11 @@ impl Image {
     /// Returns the image of the stub, and builds it if necessary.
     pub async fn stub(progress: OnProgress<'_>) -> Result<Image, Error> {
         build_if_missing(&Recipe::stub(), progress).await
+    }
+
+    /// Returns the words that precede the gate's arguments in the command of a container.
+    pub(super) fn command(&self) -> Vec<String> {
+        [&self.entry_point[..], &self.command_prefix].concat()
     }
 
     /// Makes the image's containers run as they do in `deployment`.
@@ -170,13 +184,20 @@ async fn build_if_missing(recipe: &Recipe, progress: OnProgress<'_>) -> Result<I
 async fn inspect(docker: &Docker, name: &str) -> Result<Image, Error> {
     let details = docker.inspect_image(name).await?;
     let config = details.config.unwrap_or_default();
+    let variables = config.env.unwrap_or_default();
+    let search_path = variables
+        .iter()
+        .find_map(|variable| variable.strip_prefix("PATH="));
     Ok(Image {
         name: name.to_owned(),
         id: details.id.unwrap_or_default(),
         digests: details.repo_digests.unwrap_or_default(),
         registry_error: None,
+        program_sha256: None,
         entry_point: config.entrypoint.unwrap_or_default(),
         command_prefix: config.cmd.unwrap_or_default(),
+        working_dir: config.working_dir.unwrap_or_default(),
+        search_path: search_path.map(str::to_owned),
         user: User(config.user.unwrap_or_default()),
         is_read_only: false,
         variables: Vec::new(),

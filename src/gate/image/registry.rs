@@ -1,8 +1,8 @@
 //! Gets images from registries, and checks that a local copy is still the image that its tag names.
 //!
-//! A local image is never replaced, because the user may have built or loaded it on purpose. An engine
-//! that lists a digest for a local build makes that build look like an outdated copy if the registry has
-//! the same tag. The refusal then names the image's id as the way forward.
+//! A local image is never replaced, because the user may have built or loaded it on purpose. Digests
+//! do not show which of two images is newer: a candidate that has yet to be pushed under a tag looks like
+//! an outdated copy. The refusal therefore only says that they differ.
 
 use std::time::Duration;
 

@@ -22,7 +22,7 @@ use super::checks::{CheckKind, PlannedCheck, UntestedCheck};
 use super::image::Image;
 use super::interface::conductor_help::FlagChanges;
 use super::interface::{AcceptedNames, Change, ChangeName};
-use super::settings::IgnoredSetting;
+use super::settings::{IgnoredSetting, SettingsFile};
 use super::state_copy::host_backups::BackupUse;
 use super::state_copy::sample_block::SampleBlock;
 use super::state_copy::{StateCopy, describe_finding};
@@ -136,13 +136,16 @@ pub struct BootedImage {
     /// The reason why a copy from a registry could not be compared with what its tag names there.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub registry_error: Option<String>,
+    /// The SHA-256 of the file, if the target is a program.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub program_sha256: Option<String>,
     /// The user that the containers ran as, in Docker's notation. `None` is root.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
     /// Whether the root file system was read-only.
     pub read_only: bool,
-    /// The part of the image's `CMD` that preceded the gate's arguments, without the values of
-    /// flags.
+    /// The program of the settings, or the part of the image's `CMD`, that preceded the gate's
+    /// arguments. It lacks the values of flags.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub command: Vec<String>,
 }
@@ -155,6 +158,7 @@ impl BootedImage {
             id: image.id.clone(),
             digests: image.digests.clone(),
             registry_error: image.registry_error.clone(),
+            program_sha256: image.program_sha256.clone(),
             user: Some(image.user.0.clone()).filter(|user| !user.is_empty()),
             read_only: image.is_read_only,
             command: without_flag_values(&image.command_prefix),
@@ -166,6 +170,9 @@ impl BootedImage {
         let mut details = vec![format!("id: {}", self.id)];
         for digest in &self.digests {
             details.push(format!("digest: {digest}"));
+        }
+        if let Some(checksum) = &self.program_sha256 {
+            details.push(format!("SHA-256 of the program: {checksum}"));
         }
         if let Some(user) = &self.user {
             details.push(format!("user: {user}"));
@@ -275,6 +282,15 @@ pub struct TargetReport {
     /// The flags that a release accepts although its help does not list them.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) hidden_flags: BTreeSet<String>,
+    /// The settings files, with that of the old release first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) settings_files: Vec<SettingsFile>,
+    /// The sentences that say which targets were tested in place of the images of the settings.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) image_notes: Vec<String>,
+    /// The sentences that say which parts of the deployment were supplied or left out.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) untested_parts: Vec<String>,
     /// The user's flags that were passed to a release.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) applied_settings: Vec<String>,
@@ -356,6 +372,9 @@ impl TargetReport {
             unmatched_names: Vec::new(),
             absent_capabilities: BTreeSet::new(),
             hidden_flags: BTreeSet::new(),
+            settings_files: Vec::new(),
+            image_notes: Vec::new(),
+            untested_parts: Vec::new(),
             applied_settings: Vec::new(),
             overridden_settings: BTreeSet::new(),
             has_replaced_state: false,

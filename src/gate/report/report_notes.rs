@@ -38,6 +38,8 @@ impl TargetReport {
             );
         }
         notes.extend(self.built_with.clone());
+        notes.extend_from_slice(&self.image_notes);
+        notes.extend_from_slice(&self.untested_parts);
         for image in &self.images {
             if let Some(error) = &image.registry_error {
                 notes.push(format!(

@@ -7,7 +7,8 @@ use std::collections::BTreeSet;
 use futures_util::future::try_join_all;
 
 use crate::gate::Error;
-use crate::gate::cluster::conductor_image::{ConductorImage, run_help};
+use crate::gate::cluster::conductor_image::ConductorImage;
+use crate::gate::cluster::trial_run::run_help;
 use crate::gate::docker::network::Network;
 use crate::gate::image::Image;
 use crate::gate::settings::{Settings, variable_for_flag};
@@ -19,17 +20,17 @@ const MAX_CONCURRENT_PROBES: usize = 4;
 
 /// Corrects the supported flags of each program by trying the flags that its help lacks.
 ///
-/// The candidates are the flags of the gate, of the user, and of the old release of an upgrade.
+/// `settings` has those of each program. The candidates are the flags of the gate, of the user, and of the old release of an upgrade.
 pub(super) async fn probe_unlisted_flags(
     programs: &mut [ConductorImage],
-    settings: &Settings,
+    settings: &[&Settings],
     network: &Network,
 ) -> Result<(), Error> {
     let mut candidates = BTreeSet::new();
-    for program in programs
-        .iter_mut()
-        .filter(|program| !program.is_raft_only())
-    {
+    for (program, settings) in programs.iter_mut().zip(settings) {
+        if program.is_raft_only() {
+            continue;
+        }
         candidates.extend(settings.flag_names(&program.variables));
         let listed = program.listed_flags();
         let unlisted: Vec<&String> = candidates.difference(&listed).collect();
@@ -80,5 +81,5 @@ async fn accepts_flag(image: &Image, flag: &str, network: &Network) -> Result<bo
     // value, which also shows that it is defined. (Go flag.go parseOne)
     let run = run_help(image, vec![format!("--{flag}=0")], network).await?;
     let value_error = format!("invalid value \"0\" for flag -{flag}:");
-    Ok(!run.has_failed || run.lines.iter().any(|line| line.contains(&value_error)))
+    Ok(!run.has_failed() || run.lines.iter().any(|line| line.contains(&value_error)))
 }

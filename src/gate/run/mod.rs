@@ -2,8 +2,10 @@
 
 mod cluster_run;
 mod cluster_start;
+mod deployed_command;
 mod hidden_flags;
 mod start_obstacle;
+mod user_change;
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -26,23 +28,24 @@ use super::docker::network::Network;
 use super::image::Image;
 use super::interface::conductor_help::FlagChanges;
 use super::interface::{
-    AcceptedNames, Change, ChangeKind, ChangeName, ChangeStatus, Observations, compare_flags,
-    review,
+    AcceptedNames, Change, ChangeName, ChangeStatus, Observations, compare_flags, review,
 };
 use super::options::{GateOptions, Stack};
 use super::report::{BootedImage, Check, Fault, FirstBlock, Status, TargetReport};
-use super::settings::{Interface, Phase, ReleaseSettings, Selection, Settings};
+use super::settings::{Interface, Phase, ReleaseSettings, Selection, Settings, select};
 use super::stack::TestChain;
 use super::state_copy::StateCopy;
 use super::timeline::{CheckStart, ClusterRole, longest_uptime, record_removal};
-use super::{Error, OnProgress, SampleBlock, Target, lock};
+use super::{Error, OnProgress, SampleBlock, lock};
 use crate::report::with_sources;
 use cluster_run::{
     ClusterResults, FinishedCheck, receive_result, run_beside, run_checks, seconds_since,
 };
 use cluster_start::{start_cluster, start_on_stubs};
+use deployed_command::{SearchError, find_program};
 use hidden_flags::probe_unlisted_flags;
-use start_obstacle::find_start_obstacle;
+use start_obstacle::{StartFailure, describe_missing_rollup_config, find_start_obstacle};
+use user_change::find_user_change;
 
 /// The reason why an interrupted job is inconclusive.
 const INTERRUPTED: &str = "the run was interrupted";
@@ -61,6 +64,8 @@ pub struct RunOptions<'a> {
     pub(crate) accepted: &'a [ChangeName],
     /// The user's op-conductor settings, if there are any.
     pub(crate) settings: Option<&'a Settings>,
+    /// The settings of the old release of an upgrade, if it has its own.
+    pub(crate) old_settings: Option<&'a Settings>,
     /// The receiver of the results. Without one, each check is reported as a progress message.
     pub(crate) observer: Option<Observer<'a>>,
 }
@@ -79,6 +84,7 @@ impl GateOptions {
             options: self,
             accepted,
             settings: None,
+            old_settings: None,
             observer: None,
         }
     }
@@ -120,11 +126,16 @@ pub async fn run<'a>(
         options,
         accepted,
         settings,
+        old_settings,
         observer,
     } = options.into();
     let accepted = AcceptedNames::new(accepted);
     let default_settings = Settings::default();
-    let settings = settings.unwrap_or(&default_settings);
+    let new_settings = settings.unwrap_or(&default_settings);
+    let settings = match job {
+        Job::Boot(_) => vec![new_settings],
+        Job::Upgrade(_) => vec![old_settings.unwrap_or(new_settings), new_settings],
+    };
     let default_observer = Observer {
         on_check: &|check, count| progress(&describe_check(job, check, count)),
         on_breaking_change: &|change| progress(&change.announce(job)),
@@ -140,7 +151,7 @@ pub async fn run<'a>(
         job,
         options,
         accepted: &accepted,
-        settings,
+        settings: &settings,
         progress,
         observer,
         report: TargetReport::new(job, state),
@@ -150,11 +161,8 @@ pub async fn run<'a>(
     };
     runner.report.not_tested = plan.omitted;
     runner.report.accepted = accepted.clone();
-    runner
-        .report
-        .changes
-        .clone_from(&settings.accepted_untested);
-    runner.record_settings(&settings.select(&[]));
+    runner.record_settings_files();
+    runner.record_settings(&select(&settings, &[]));
     if let Err(error) = runner.run().await {
         runner.report.reason = Some(with_sources(&error));
     }
@@ -223,7 +231,8 @@ struct Runner<'a> {
     job: &'a Job,
     options: GateOptions,
     accepted: &'a AcceptedNames,
-    settings: &'a Settings,
+    /// The settings of each of the job's targets.
+    settings: &'a [&'a Settings],
     progress: OnProgress<'a>,
     observer: Observer<'a>,
     report: TargetReport,
@@ -241,7 +250,7 @@ impl Runner<'_> {
         let mut result = check_state(self.state, self.job);
         let lacks_head = self.job.initial_target().has_conductor() && self.state.head.is_none();
         if result.is_ok() && lacks_head {
-            if self.settings.starts_unpaused() {
+            if self.settings[0].starts_unpaused() {
                 self.report.first_block = Some(FirstBlock::Missing);
                 result = Err(CheckError::InvalidState(NO_FIRST_BLOCK.to_owned()));
             } else {
@@ -263,7 +272,10 @@ impl Runner<'_> {
     async fn run_in_containers(&mut self, monitor: &DaemonMonitor) -> Result<(), Error> {
         check_docker().await?;
         let network = self.create_network().await?;
-        let mut programs = self.prepare_programs(&network).await?;
+        let mut programs = match self.prepare_programs(&network).await? {
+            Ok(programs) => programs,
+            Err(failure) => return self.record_start_failure(&failure, seconds_since(self.start)),
+        };
         let sample = SampleBlock::for_programs(&programs);
         self.state = self.state.for_sample(sample);
         self.report.block_version = self.state.block_version(sample);
@@ -275,11 +287,8 @@ impl Runner<'_> {
                 (self.observer.on_breaking_change)(change);
             }
         }
-        if let Some(reason) = find_start_obstacle(self.settings, self.job, &programs) {
-            return self.record(FinishedCheck::new(
-                Err(CheckError::Failed(reason)),
-                self.start,
-            ));
+        if let Some(failure) = find_start_obstacle(self.settings, self.job, &programs) {
+            return self.record_start_failure(&failure, seconds_since(self.start));
         }
 
         let assignments = self.assign_stub_checks();
@@ -347,11 +356,15 @@ impl Runner<'_> {
         Network::create_with_retention(retention).await
     }
 
-    /// Builds every image that the job needs, and returns one program per target.
+    /// Builds every image that the job needs, and returns one program per target, or else the first
+    /// one that the deployment cannot start.
     ///
     /// All builds come first, because a build uses every processor and would make a container time
     /// out.
-    async fn prepare_programs(&mut self, network: &Network) -> Result<Vec<ConductorImage>, Error> {
+    async fn prepare_programs(
+        &mut self,
+        network: &Network,
+    ) -> Result<Result<Vec<ConductorImage>, StartFailure>, Error> {
         let mut images = Vec::new();
         for target in self.job.targets() {
             let image = Image::for_target(target, self.progress).await?;
@@ -359,26 +372,70 @@ impl Runner<'_> {
             self.report.images.push(BootedImage::new(&image, None));
             images.push((target, image));
         }
+        self.record_replaced_images();
         if self.job.initial_target().has_conductor() {
             Image::stub(self.progress).await?;
         }
         if self.options.stack == Stack::Real {
             Image::real_stack(self.progress).await?;
         }
-        let mut programs = try_join_all(
-            images
-                .into_iter()
-                .map(|(target, image)| ConductorImage::for_target(target, image, network)),
-        )
-        .await?;
+        let searches = images.into_iter().zip(self.settings);
+        let searches = searches.map(|((target, image), settings)| {
+            find_program(target, image, settings, self.accepted, network)
+        });
+        let mut programs = Vec::new();
+        for (index, result) in join_all(searches).await.into_iter().enumerate() {
+            let found = match result {
+                Ok(found) => found,
+                Err(SearchError::CannotStart(reason)) => {
+                    return Ok(Err(StartFailure { index, reason }));
+                }
+                Err(SearchError::Inconclusive(error)) => return Err(error),
+            };
+            add_missing(&mut self.report.untested_parts, found.untested);
+            add_missing(&mut self.report.changes, found.accepted);
+            programs.push(found.program);
+        }
         probe_unlisted_flags(&mut programs, self.settings, network).await?;
         // The help is read without these settings, so that an image which cannot run with them
         // fails a check.
-        for program in &mut programs {
-            let deployment = self.settings.deployment(&program.image.user);
+        for (program, settings) in programs.iter_mut().zip(self.settings) {
+            let deployment = settings.deployment(&program.image.user);
             program.image.apply_deployment(&deployment);
         }
-        Ok(programs)
+        Ok(Ok(programs))
+    }
+
+    /// Adds the settings files to the report, with what the gate supplies or leaves out.
+    fn record_settings_files(&mut self) {
+        let report = &mut self.report;
+        for settings in self.settings {
+            add_missing(&mut report.settings_files, settings.source.clone());
+            add_missing(&mut report.changes, settings.accepted_untested.clone());
+            if self.job.initial_target().has_conductor() {
+                add_missing(
+                    &mut report.untested_parts,
+                    settings.describe_required_flags(),
+                );
+            }
+        }
+    }
+
+    /// Says in the report which images of the settings are not tested, because the user has named a
+    /// target. A file that both releases get describes the new one.
+    fn record_replaced_images(&mut self) {
+        for (index, target) in self.job.targets().into_iter().enumerate() {
+            let settings = self.settings[index];
+            let next = self.settings.get(index + 1);
+            if next.is_none_or(|next| next.source != settings.source)
+                && let Some(other) = settings.find_other_image(&self.report.images[index].name)
+            {
+                self.report.image_notes.push(format!(
+                    "the target {target} was tested in place of {other}, which {} name",
+                    settings.title()
+                ));
+            }
+        }
     }
 
     /// Adds the images to the report, and for an upgrade also their differences.
@@ -399,11 +456,9 @@ impl Runner<'_> {
                 .without_hidden(&new.hidden_flags)
                 .with_variables(&old.variables, &new.variables);
             let mut changes = compare_flags(&help, &old.variables, &new.variables, |names| {
-                self.settings.sets_for_every_server(names)
+                self.settings[1].sets_for_every_server(names)
             });
-            if !self.settings.sets_user() && old.uid != new.uid {
-                changes.push(user_change(self.job, old, new));
-            }
+            changes.extend(find_user_change(self.job, programs, self.settings));
             self.report.changes.extend(review(changes, self.accepted));
             self.report.flag_changes = Some(help);
         }
@@ -423,7 +478,7 @@ impl Runner<'_> {
     /// report.
     fn apply_settings(&mut self, programs: &mut [ConductorImage]) {
         let interfaces: Vec<_> = programs.iter().map(interface).collect();
-        let selection = self.settings.select(&interfaces);
+        let selection = select(self.settings, &interfaces);
         self.record_settings(&selection);
         if selection.hides_metrics() {
             self.report.not_tested.push(UntestedCheck {
@@ -451,13 +506,14 @@ impl Runner<'_> {
             Stack::Stub => Phase::Checks,
             Stack::Real => Phase::RealStack,
         };
-        for (program, settings) in programs.iter_mut().zip(selection.releases) {
+        for (index, settings) in selection.releases.into_iter().enumerate() {
+            let program = &mut programs[index];
             self.report
                 .overridden_settings
                 .extend(settings.overridden(last_phase));
             program.image.variables.clone_from(&settings.variables);
             program.settings = settings;
-            if let Some(rollup) = &self.settings.rollup {
+            if let Some(rollup) = &self.settings[index].rollup {
                 program.rollup_config.clone_from(rollup);
             }
         }
@@ -472,9 +528,9 @@ impl Runner<'_> {
             .iter()
             .map(|setting| setting.name.clone())
             .collect();
-        self.report
-            .ignored_lines
-            .clone_from(&self.settings.other_lines);
+        if let Some(newest) = self.settings.last() {
+            self.report.ignored_lines.clone_from(&newest.other_lines);
+        }
     }
 
     /// Returns the checks of each cluster that runs on stubs.
@@ -531,7 +587,7 @@ impl Runner<'_> {
             results.push(cluster_results);
         }
         let work = join(join_all(workers), join_all(standalone_workers));
-        let result = run_beside(self.record_results(&mut results), work).await;
+        let result = run_beside(self.record_results(&mut results, old_program), work).await;
 
         let has_problem = result.is_err() || self.has_failed();
         let mut clusters = Vec::new();
@@ -559,15 +615,36 @@ impl Runner<'_> {
     }
 
     /// Records the results of the pending checks, until one fails or is inconclusive, or until the
-    /// next one belongs to a later cluster.
-    async fn record_results(&mut self, clusters: &mut [ClusterResults]) -> Result<(), Error> {
+    /// next one belongs to a later cluster. `old_program` is the one with which the clusters started.
+    async fn record_results(
+        &mut self,
+        clusters: &mut [ClusterResults],
+        old_program: &ConductorImage,
+    ) -> Result<(), Error> {
         while !self.has_failed()
             && let Some(&check) = self.pending.front()
             && let Some(finished) = receive_result(clusters, check).await
         {
-            self.record(finished)?;
+            match finished.result {
+                Err(CheckError::Failed(mut reason)) if check.kind == CheckKind::Boot => {
+                    if let Some(cause) = describe_missing_rollup_config(old_program) {
+                        reason = format!("{reason}. {cause}");
+                    }
+                    self.record_start_failure(
+                        &StartFailure { index: 0, reason },
+                        finished.seconds,
+                    )?;
+                }
+                _ => self.record(finished)?,
+            }
         }
         Ok(())
+    }
+
+    /// Records that the check `boot` has failed after `seconds`.
+    fn record_start_failure(&mut self, failure: &StartFailure, seconds: f64) -> Result<(), Error> {
+        let result = Err(CheckError::Failed(failure.explain(self.job, self.settings)));
+        self.record(FinishedCheck { result, seconds })
     }
 
     /// Adds the warnings and the events of a cluster to the report, and its logs after a problem.
@@ -716,25 +793,11 @@ fn interface(program: &ConductorImage) -> Interface<'_> {
     }
 }
 
-/// Returns the change for an upgrade between images that run as different users. No check can
-/// fail for this reason, because each server gets a copy of the state that its user owns.
-fn user_change(job: &Job, old: &ConductorImage, new: &ConductorImage) -> Change {
-    let description = format!(
-        "the old image runs as {} and the new image as {}, so one may be unable to open the \
-         other's files, unless your deployment sets the user (--user) or changes the owner of the \
-         state",
-        old.image.user.describe(old.uid),
-        new.image.user.describe(new.uid)
-    );
-    let change = Change::new(ChangeKind::User, "", description);
-    let targets = job.targets();
-    if targets
-        .iter()
-        .all(|target| matches!(target, Target::Image(_)))
-    {
-        change
-    } else {
-        // The user of an image that the gate has built says nothing about the deployment.
-        change.with_status(ChangeStatus::Warning)
+/// Appends those of the `items` that `list` lacks. Both releases of an upgrade may yield the same ones.
+fn add_missing<T: PartialEq>(list: &mut Vec<T>, items: impl IntoIterator<Item = T>) {
+    for item in items {
+        if !list.contains(&item) {
+            list.push(item);
+        }
     }
 }

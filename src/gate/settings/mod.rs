@@ -5,13 +5,16 @@
 //! 1. `parse` reads the servers of the file, and notes what the file does not contain.
 //! 2. `precedence` chooses the one setting of each option that all test servers get.
 //! 3. `validation` refuses the values on which op-conductor would exit.
-//! 4. `untested` lists what is neither tested nor replaced. No container has started so far.
+//! 4. `untested` lists what is neither tested nor replaced, which includes the flags that `required`
+//!    misses. No container has started so far.
 //! 5. `selection` gives each release its settings, and finds those that it rejects or does not read.
 
+mod deployed_image;
 mod names;
 mod parse;
 mod precedence;
 mod release_settings;
+mod required;
 mod selection;
 mod untested;
 mod validation;
@@ -20,24 +23,30 @@ mod verbatim;
 
 use std::collections::BTreeSet;
 
-pub(super) use self::names::variable_for_flag;
+use serde::Serialize;
+
+pub(crate) use self::deployed_image::ImageError;
+pub(super) use self::names::{ROLLUP_CONFIG_FLAG, variable_for_flag};
 use self::names::{
     find_flag, is_address, is_in_known_group, is_port, is_switch, option_name, usual_flag,
 };
-use self::parse::{FileError, Launch, Server, Setting, Value};
+use self::parse::{FileError, Server, Setting, Value};
+pub(super) use self::parse::{Launch, Program};
 use self::precedence::{OptionSettings, boolean, group_by_option};
 use self::release_settings::PAUSED;
 pub(super) use self::release_settings::{Phase, ReleaseSettings};
+use self::required::REQUIRED_FLAGS_SUBJECT;
 pub(crate) use self::selection::{IgnoreReason, IgnoredSetting};
-pub(super) use self::selection::{Interface, Selection};
+pub(super) use self::selection::{Interface, Selection, select};
 pub(crate) use self::untested::Untested;
 use self::untested::find_untested;
+pub(super) use self::untested::program_name;
 use self::values::{may_be_address, parse_go_boolean};
 pub(crate) use self::verbatim::VerbatimFlag;
 use super::RPC_PORT;
 use super::image::{Deployment, User};
 use super::interface::conductor_help::FlagVariables;
-use super::interface::{AcceptedNames, Change, ChangeName};
+use super::interface::{AcceptedNames, Change, ChangeKind, ChangeName};
 use crate::payload::{Flag, Role};
 
 /// The reasons to refuse a settings file.
@@ -57,11 +66,24 @@ pub(crate) enum SettingsError {
     },
 }
 
+/// The identity of a settings file, for the reports.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub(crate) struct SettingsFile {
+    /// The path, as the user wrote it.
+    pub path: String,
+    /// Whether only the old release of an upgrade gets the file.
+    #[serde(rename = "old")]
+    pub is_old: bool,
+    /// The SHA-256 of the file's bytes, in hexadecimal digits.
+    pub sha256: String,
+}
+
 /// The user's description of a deployment, as the command line gives it.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct SettingsInput<'a> {
     /// The text of the settings file.
     pub file: Option<&'a str>,
+    pub source: Option<SettingsFile>,
     /// The content of the rollup configuration file.
     pub rollup: Option<Vec<u8>>,
     pub verbatim: Vec<VerbatimFlag>,
@@ -70,7 +92,7 @@ pub(crate) struct SettingsInput<'a> {
 }
 
 /// The flags that take precedence over a container's user and root file system in the file.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct ContainerFlags {
     /// The user, as `USER[:GROUP]`.
     pub user: Option<String>,
@@ -80,6 +102,7 @@ pub(crate) struct ContainerFlags {
 /// The user's rollup configuration and op-conductor settings.
 #[derive(Debug, Default)]
 pub(crate) struct Settings {
+    pub(super) source: Option<SettingsFile>,
     /// The content of the rollup configuration file.
     pub(super) rollup: Option<Vec<u8>>,
     /// The notes on the parts of the deployment that are not tested, and that the user has accepted.
@@ -93,6 +116,7 @@ pub(crate) struct Settings {
     /// The user as `USER[:GROUP]`, or as `:GROUP` if the image's own user stays.
     user: Option<String>,
     is_read_only: bool,
+    accepts_missing_flags: bool,
 }
 
 impl Settings {
@@ -104,7 +128,11 @@ impl Settings {
             .map(parse::parse)
             .transpose()?
             .unwrap_or_default();
+        let accepted = AcceptedNames::new(input.accepted);
+        let required_flags = ChangeName::new(ChangeKind::Untested, REQUIRED_FLAGS_SUBJECT);
         let mut settings = Settings {
+            source: input.source,
+            accepts_missing_flags: accepted.contains(&required_flags),
             rollup: input.rollup,
             other_lines: file.other_lines,
             options: group_by_option(&file.servers),
@@ -123,15 +151,26 @@ impl Settings {
         if input.file.is_some() && !sets_something {
             return Err(SettingsError::NoSettings { items });
         }
-        let accepted = AcceptedNames::new(input.accepted);
         let excused = items.extract_if(.., |item| accepted.contains(&item.name));
-        settings.accepted_untested = excused.map(Untested::into_accepted_change).collect();
+        let title = settings.title();
+        settings.accepted_untested = excused
+            .map(|item| item.into_accepted_change(title))
+            .collect();
         if !items.is_empty() {
             let names = Vec::from_iter(items.iter().map(|item| item.name.clone()));
             let accept_flag = accepted.flag_with(&names);
             return Err(SettingsError::Untested { items, accept_flag });
         }
         Ok(settings)
+    }
+
+    /// Returns the words by which a message refers to these settings.
+    pub(super) fn title(&self) -> &'static str {
+        if self.source.as_ref().is_some_and(|file| file.is_old) {
+            "the old settings"
+        } else {
+            "the settings"
+        }
     }
 
     /// Takes the user and the kind of root file system from the `flags`, or else from the file.
@@ -178,29 +217,19 @@ impl Settings {
         !is_non_root && servers.any(|server| server.security.requires_non_root)
     }
 
-    /// Describes why a container's arguments do not fit an image with this `entry_point`. An entry
-    /// point that does not name op-conductor may be a script that accepts both kinds of arguments.
-    pub(super) fn find_command_mismatch(&self, entry_point: &[String]) -> Option<String> {
-        let runs_conductor = entry_point
-            .iter()
-            .any(|word| parse::is_conductor_program(word));
-        for server in self.configured_servers() {
-            let line = server.line;
-            if server.launch == Launch::FlagsAsArguments && entry_point.is_empty() {
-                return Some(format!(
-                    "the image has no ENTRYPOINT, so the container in line {line} of the settings \
-                     would run its first flag as a program. Put op-conductor before the flags"
-                ));
-            }
-            if server.launch == Launch::ProgramAsArgument && runs_conductor {
-                return Some(format!(
-                    "the image's ENTRYPOINT is op-conductor, which would ignore all arguments of \
-                     the container in line {line} of the settings, because they begin with a \
-                     program. Pass only flags, or replace the entry point"
-                ));
-            }
-        }
-        None
+    /// Returns the different ways in which the servers are started, in the order of the file.
+    pub(super) fn launches(&self) -> Vec<&Launch> {
+        let mut seen = BTreeSet::new();
+        let launches = self.configured_servers().map(|server| &server.launch);
+        launches.filter(|launch| seen.insert(*launch)).collect()
+    }
+
+    /// Returns the paths that a volume covers in the container of any server.
+    pub(super) fn mount_points(&self) -> BTreeSet<&str> {
+        self.configured_servers()
+            .flat_map(|server| &server.mount_points)
+            .map(String::as_str)
+            .collect()
     }
 
     /// Returns whether the user has given a settings file, by which some server starts unpaused.

@@ -12,7 +12,7 @@ pub(super) const OWN_VARIABLE_PREFIX: &str = "OP_CONDUCTOR_INIT_";
 
 pub(super) const SERVER_ID_FLAG: &str = "raft.server.id";
 pub(super) const NETWORK_FLAG: &str = "network";
-pub(super) const ROLLUP_CONFIG_FLAG: &str = "rollup.config";
+pub(in crate::gate) const ROLLUP_CONFIG_FLAG: &str = "rollup.config";
 
 /// Returns the name that a flag and its environment variable have in common, such as
 /// `RAFT_TRAILING_LOGS`. The dashes of a flag are optional.

@@ -47,6 +47,8 @@ pub(in crate::gate) struct ReleaseSettings {
     pub arguments: Vec<String>,
     /// The environment variables, each as `NAME=value`.
     pub variables: Vec<String>,
+    /// Whether the release must start without a rollup configuration, as it does in the deployment.
+    pub lacks_rollup_config: bool,
     /// The value that either of them gives to each flag, by the flag's name without dashes.
     pub(super) values: BTreeMap<String, String>,
 }

@@ -93,17 +93,28 @@ pub(in crate::gate) struct Selection {
     pub unread: Vec<Change>,
 }
 
+/// Decides what each of a job's `releases` receives of its `settings`. Both are in the order of the
+/// upgrade. While the releases are unknown, only the settings that none would get are listed.
+pub(in crate::gate) fn select(settings: &[&Settings], releases: &[Interface<'_>]) -> Selection {
+    let mut selection = Selection {
+        releases: vec![ReleaseSettings::default(); releases.len()],
+        ..Selection::default()
+    };
+    for (index, own) in settings.iter().enumerate() {
+        own.list_ignored(&mut selection);
+        if index < releases.len() {
+            own.select_for(&mut selection, index, releases);
+        }
+    }
+    selection
+}
+
 impl Settings {
-    /// Decides which settings each of the `releases` receives. They are in the order of the upgrade.
-    pub(in crate::gate) fn select(&self, releases: &[Interface<'_>]) -> Selection {
-        let mut selection = Selection {
-            releases: vec![ReleaseSettings::default(); releases.len()],
-            ..Selection::default()
-        };
+    /// Lists the settings that no release gets.
+    fn list_ignored(&self, selection: &mut Selection) {
         for option in &self.options {
-            match self.value_to_apply(&option.chosen) {
-                Ok(value) => selection.add_from_file(&option.chosen, value, releases),
-                Err(reason) => selection.ignore(&option.chosen.name, reason),
+            if let Err(reason) = self.value_to_apply(&option.chosen) {
+                selection.ignore(&option.chosen.name, reason);
             }
             for other in option.effective.iter().chain(&option.overridden) {
                 if other.name != option.chosen.name || !have_same_value(other, &option.chosen) {
@@ -112,14 +123,22 @@ impl Settings {
                 }
             }
         }
-        self.select_verbatim(&mut selection, releases);
-        self.select_chain(&mut selection, releases);
-        self.select_log_values(&mut selection, releases);
+    }
 
-        if let Some(newest) = releases.last().filter(|release| !release.flags.is_empty()) {
-            self.check_variables(&mut selection, *newest, releases);
+    /// Gives these settings to the release at `index` of the job's `releases`.
+    fn select_for(&self, selection: &mut Selection, index: usize, releases: &[Interface<'_>]) {
+        let release = releases[index];
+        for option in &self.options {
+            if let Ok(value) = self.value_to_apply(&option.chosen) {
+                selection.add_from_file(&option.chosen, value, index, release);
+            }
         }
-        selection
+        self.select_verbatim(selection, index, releases);
+        self.select_chain(selection, index, release);
+        self.select_log_values(&mut selection.releases[index], release);
+        if is_newest_conductor(index, releases) {
+            self.check_variables(selection, release, releases);
+        }
     }
 
     /// Returns the flags of the file on which the release at `index` of the job's `releases` would exit.
@@ -152,8 +171,9 @@ impl Settings {
         rejected
     }
 
-    /// Adds each verbatim flag to `selection`, as applied or ignored.
-    fn select_verbatim(&self, selection: &mut Selection, releases: &[Interface<'_>]) {
+    /// Adds each verbatim flag to `selection`, as applied to the release at `index` or as ignored.
+    fn select_verbatim(&self, selection: &mut Selection, index: usize, releases: &[Interface<'_>]) {
+        let is_newest = is_newest_conductor(index, releases);
         for flag in &self.verbatim {
             let label = format!("--{}", flag.name);
             // If no release is known to have the flag, a wrapper script may read it, so the newest
@@ -161,63 +181,56 @@ impl Settings {
             let is_unlisted = releases
                 .iter()
                 .all(|release| !release.flags.contains(&flag.name));
-            for (release, Interface { flags, .. }) in releases.iter().enumerate() {
-                let is_newest_conductor = release + 1 == releases.len() && !flags.is_empty();
-                if flags.contains(&flag.name) || (is_unlisted && is_newest_conductor) {
-                    let settings = &mut selection.releases[release];
-                    settings.arguments.push(flag.argument.clone());
-                    settings
-                        .values
-                        .insert(flag.name.clone(), flag.value().to_owned());
-                    selection.list_as_applied(label.clone());
-                    continue;
-                }
-                selection.ignore(&label, IgnoreReason::Unsupported);
-                if is_newest_conductor {
-                    let description = format!(
-                        "only the old release got --conductor-flag={label}, because the new \
-                         release would exit on it"
-                    );
-                    let change = Change::new(ChangeKind::Unread, &flag.name, description);
-                    selection.unread.push(change);
-                }
+            if releases[index].flags.contains(&flag.name) || (is_unlisted && is_newest) {
+                let settings = &mut selection.releases[index];
+                settings.arguments.push(flag.argument.clone());
+                settings
+                    .values
+                    .insert(flag.name.clone(), flag.value().to_owned());
+                selection.list_as_applied(label);
+                continue;
+            }
+            selection.ignore(&label, IgnoreReason::Unsupported);
+            if is_newest {
+                let description = format!(
+                    "only the old release got --conductor-flag={label}, because the new release \
+                     would exit on it"
+                );
+                let change = Change::new(ChangeKind::Unread, &flag.name, description);
+                selection.unread.push(change);
             }
         }
     }
 
-    /// Adds the settings that select the chain to `selection`, for releases that are dropping them.
-    fn select_chain(&self, selection: &mut Selection, releases: &[Interface<'_>]) {
-        let network = self.find_option(NETWORK_FLAG).map(|option| &option.chosen);
-        for (index, release) in releases.iter().enumerate() {
-            if self.rollup.is_some() && !release.flags.contains(ROLLUP_CONFIG_FLAG) {
-                selection.ignore("--rollup-config", IgnoreReason::Unsupported);
-            }
-            // A release may define a deprecated flag only to exit on it, which only a start shows.
-            if release.hidden_flags.contains(NETWORK_FLAG)
-                && let Some(setting) = network
+    /// Adds the settings that select the chain to `selection`, for the `release` at `index`.
+    fn select_chain(&self, selection: &mut Selection, index: usize, release: Interface<'_>) {
+        selection.releases[index].lacks_rollup_config = self.lacks_rollup_config();
+        if self.rollup.is_some() && !release.flags.contains(ROLLUP_CONFIG_FLAG) {
+            selection.ignore("--rollup-config", IgnoreReason::Unsupported);
+        }
+        // A release may define a deprecated flag only to exit on it, which only a start shows.
+        if release.hidden_flags.contains(NETWORK_FLAG)
+            && let Some(network) = self.find_option(NETWORK_FLAG)
+            && let Some(value) = network.chosen.value.literal()
+        {
+            selection.releases[index].pass(&network.chosen, value);
+        }
+    }
+
+    /// Lets `release` parse the file's values for the log, and exit on an invalid one. The gate's own
+    /// values follow, and take effect.
+    fn select_log_values(&self, settings: &mut ReleaseSettings, release: Interface<'_>) {
+        let mut arguments = BTreeSet::new();
+        for setting in self.all_settings() {
+            if let Some(flag) = release.flag_of(setting)
+                && Flag::find(flag).is_some_and(|flag| flag.role == Role::Overridden)
                 && let Some(value) = setting.value.literal()
+                && !is_empty_variable(setting)
             {
-                selection.releases[index].pass(setting, value);
+                arguments.insert(format!("--{flag}={value}"));
             }
         }
-    }
-
-    /// Lets each release parse the file's values of the flags of the log, and exit on an invalid one.
-    /// The gate's own values follow, and take effect.
-    fn select_log_values(&self, selection: &mut Selection, releases: &[Interface<'_>]) {
-        for (settings, release) in selection.releases.iter_mut().zip(releases) {
-            let mut arguments = BTreeSet::new();
-            for setting in self.all_settings() {
-                if let Some(flag) = release.flag_of(setting)
-                    && Flag::find(flag).is_some_and(|flag| flag.role == Role::Overridden)
-                    && let Some(value) = setting.value.literal()
-                    && !is_empty_variable(setting)
-                {
-                    arguments.insert(format!("--{flag}={value}"));
-                }
-            }
-            settings.arguments.extend(arguments);
-        }
+        settings.arguments.extend(arguments);
     }
 
     /// Adds a change for each variable of the file that the `newest` of the `releases` does not read,
@@ -249,6 +262,11 @@ impl Settings {
             }
         }
     }
+}
+
+/// Returns whether the release at `index` is the last of the `releases`, and not Raft alone.
+fn is_newest_conductor(index: usize, releases: &[Interface<'_>]) -> bool {
+    index + 1 == releases.len() && !releases[index].flags.is_empty()
 }
 
 /// Returns the change for a variable that the `newest` of the `releases` does not read.
@@ -300,39 +318,43 @@ impl Selection {
             .any(|release| release.metrics_port().is_none())
     }
 
-    /// Gives a setting of the file, with this `value`, to each of the `releases` that reads it.
-    fn add_from_file(&mut self, setting: &Setting, value: &str, releases: &[Interface<'_>]) {
-        for (index, release) in releases.iter().enumerate() {
-            let settings = &mut self.releases[index];
-            let Some(flag) = release.flag_of(setting) else {
-                // A wrapper script may read the variable. Any other value may be a secret.
-                if !setting.is_flag() && is_plain_value(value) {
-                    settings.pass(setting, value);
-                }
-                self.ignore(&setting.name, IgnoreReason::Unsupported);
-                continue;
-            };
-            settings.pass(setting, value);
-            let known_flag = Flag::find(flag);
-            // The gate must not supply a required flag that the user has emptied.
-            if is_unset(setting) && !known_flag.is_some_and(Flag::is_always_required) {
-                self.list_as_applied(format!("--{flag}="));
-                continue;
+    /// Gives a setting of the file, with this `value`, to the `release` at `index` if it reads it.
+    fn add_from_file(
+        &mut self,
+        setting: &Setting,
+        value: &str,
+        index: usize,
+        release: Interface<'_>,
+    ) {
+        let settings = &mut self.releases[index];
+        let Some(flag) = release.flag_of(setting) else {
+            // A wrapper script may read the variable. Any other value may be a secret.
+            if !setting.is_flag() && is_plain_value(value) {
+                settings.pass(setting, value);
             }
-            let value = if is_empty_variable(setting) && !is_unset(setting) {
-                "false"
-            } else {
-                value
-            };
-            settings.values.insert(flag.clone(), value.to_owned());
-            // A word for one of upstream's own flags, such as the name of an API, is no secret.
-            let is_known_word = known_flag.is_some_and(|flag| flag.value_type == ValueType::Text)
-                && !may_be_address(value);
-            if value.is_empty() || is_plain_value(value) || is_known_word {
-                self.list_as_applied(format!("--{flag}={value}"));
-            } else {
-                self.list_as_applied(format!("--{flag}"));
-            }
+            self.ignore(&setting.name, IgnoreReason::Unsupported);
+            return;
+        };
+        settings.pass(setting, value);
+        let known_flag = Flag::find(flag);
+        // The gate must not supply a required flag that the user has emptied.
+        if is_unset(setting) && !known_flag.is_some_and(Flag::is_always_required) {
+            self.list_as_applied(format!("--{flag}="));
+            return;
+        }
+        let value = if is_empty_variable(setting) && !is_unset(setting) {
+            "false"
+        } else {
+            value
+        };
+        settings.values.insert(flag.clone(), value.to_owned());
+        // A word for one of upstream's own flags, such as the name of an API, is no secret.
+        let is_known_word = known_flag.is_some_and(|flag| flag.value_type == ValueType::Text)
+            && !may_be_address(value);
+        if value.is_empty() || is_plain_value(value) || is_known_word {
+            self.list_as_applied(format!("--{flag}={value}"));
+        } else {
+            self.list_as_applied(format!("--{flag}"));
         }
     }
 

@@ -30,13 +30,28 @@ impl Help {
     }
 }
 
-/// The flags without which a container is refused.
+impl Settings {
+    /// Gives these settings to each of the `releases`.
+    fn select(&self, releases: &[Interface<'_>]) -> Selection {
+        select(&vec![self; releases.len()], releases)
+    }
+}
+
+/// The flags without which a server is refused.
 const REQUIRED: &str = "--consensus.addr=a --consensus.port=50050 --raft.server.id=a \
     --raft.storage.dir=a --node.rpc=a --execution.rpc=a --healthcheck.interval=1 \
     --healthcheck.unsafe-interval=1 --healthcheck.min-peer-count=1";
 
-/// Reads a settings file, with the `flags` of `--conductor-flag` and the names in `accept`.
+/// Reads a settings file that may be partial, with the `flags` of `--conductor-flag` and the names in
+/// `accept`.
 fn read_with(text: &str, flags: &[&str], accept: &str) -> Result<Settings, SettingsError> {
+    read_exactly(text, flags, &format!("{PARTIAL},{accept}"))
+}
+
+/// The name that accepts a partial file.
+const PARTIAL: &str = "untested:required-flags";
+
+fn read_exactly(text: &str, flags: &[&str], accept: &str) -> Result<Settings, SettingsError> {
     let accepted = Vec::from_iter(
         accept
             .split_terminator(',')
@@ -67,8 +82,11 @@ fn untested_names(text: &str) -> String {
         Err(SettingsError::Untested { accept_flag, .. }) => accept_flag,
         Err(error) => panic!("{error}"),
     };
-    let names = accept_flag.strip_prefix("--accept=").unwrap();
-    let notes = read_with(text, &[], names).unwrap().accepted_untested;
+    let names = accept_flag
+        .strip_prefix(&format!("--accept={PARTIAL},"))
+        .unwrap();
+    let mut notes = read_with(text, &[], names).unwrap().accepted_untested;
+    notes.retain(|note| note.name.to_string() != PARTIAL);
     assert_eq!(notes.len(), names.split(',').count());
     names.to_owned()
 }
@@ -307,7 +325,7 @@ services:
         panic!();
     };
     assert_eq!(items.len(), 6);
-    assert!(accept_flag.starts_with("--accept=untested:script,"));
+    assert!(accept_flag.starts_with(&format!("--accept={PARTIAL},untested:script,")));
 }
 
 #[test]
@@ -363,7 +381,8 @@ fn supplied_deployments_need_no_acceptance() {
             false,
         ),
     ] {
-        let settings = parse_settings(text);
+        let settings = read_exactly(text, &[], "").unwrap();
+        assert!(!settings.lacks_rollup_config());
         assert_eq!(settings.options.len(), 14);
         let applied = settings.select(&[release.interface()]).applied;
         assert_eq!(applied, ["--healthcheck.unsafe-interval=10"]);
@@ -476,8 +495,8 @@ fn a_setting_that_has_no_effect_is_listed_as_ignored() {
         ignored(&selection),
         [
             ("OP_CONDUCTOR_RAFT_TRAILING_LOGS", IgnoreReason::Overridden),
-            ("OP_CONDUCTOR_RAFT_LEASE_TIMEOUT", IgnoreReason::Unsupported),
             ("OP_CONDUCTOR_RAFT_HEARTBEAT_TIMEOUT", IgnoreReason::NoValue),
+            ("OP_CONDUCTOR_RAFT_LEASE_TIMEOUT", IgnoreReason::Unsupported),
         ]
     );
 }
@@ -600,35 +619,165 @@ fn release_judges_the_values_of_the_log_and_of_options_that_are_no_address() {
 }
 
 #[test]
-fn container_that_lacks_a_required_flag_is_refused_unless_it_has_an_omission() {
-    let complete = compose_file(&["--paused"]);
-    assert_eq!(untested_names(&complete), "");
-    let partial = complete.replace("--healthcheck.min-peer-count=1", "");
-    assert_eq!(untested_names(&partial), "untested:required-flags");
-    assert!(read_with(&partial, &["--healthcheck.min-peer-count=1"], "").is_ok());
-    assert_eq!(
-        untested_names(&(partial + "    env_file: a")),
-        "untested:env_file"
-    );
+fn list_and_container_need_the_required_flags_unless_something_else_may_set_them() {
+    let partial_list = REQUIRED.replace("--healthcheck.min-peer-count=1", "");
+    let partial_container = compose_file(&[""]).replace(REQUIRED, &partial_list);
+    for text in [&partial_list, &partial_container] {
+        let Err(SettingsError::Untested { accept_flag, .. }) = read_exactly(text, &[], "") else {
+            panic!("{text}");
+        };
+        assert_eq!(accept_flag, format!("--accept={PARTIAL}"));
+        assert!(read_exactly(text, &["--healthcheck.min-peer-count=1"], "").is_ok());
+    }
+    for (text, accept) in [
+        (partial_list, PARTIAL),
+        (partial_container + "    env_file: a", "untested:env_file"),
+    ] {
+        assert_eq!(
+            read_exactly(&text, &[], accept)
+                .unwrap()
+                .describe_required_flags(),
+            [
+                "gate supplied --healthcheck.min-peer-count, --rollup.config, which the settings do not set"
+            ]
+        );
+    }
 }
 
 #[test]
-fn arguments_must_fit_the_entry_point_of_the_image() {
-    let entry_points = [
-        vec![],
-        vec!["/bin/op-conductor".to_owned()],
-        vec!["/start.sh".to_owned()],
-    ];
-    for (keys, expected) in [
-        ("command: ", [false, true, true]),
-        ("command: op-conductor", [true, false, true]),
-        ("entrypoint: op-conductor", [true, true, true]),
+fn rollup_config_is_passed_only_if_every_server_has_it_or_may_have_it() {
+    let release = Help::new(&["rollup.config", "network"]);
+    for (commands, accept, is_passed) in [
+        (&["--rollup.config=/a", "--network=$A"][..], "", true),
+        (&[""], "", false),
+        (&["--rollup.config="], "", false),
+        (&["--rollup.config=/a", ""], "", false),
+        (&[""], PARTIAL, true),
+        (&["$MORE"], "untested:MORE", true),
     ] {
-        let settings = parse_settings(&format!("services:\n  a:\n    {keys} {REQUIRED}"));
-        let fits = entry_points
-            .each_ref()
-            .map(|words| settings.find_command_mismatch(words).is_none());
-        assert_eq!(fits, expected, "{keys}");
+        let accepted = Vec::from_iter(accept.parse());
+        let input = SettingsInput {
+            file: Some(&compose_file(commands)),
+            rollup: Some(b"{}".to_vec()),
+            accepted: &accepted,
+            ..SettingsInput::default()
+        };
+        let settings = Settings::new(input).unwrap();
+        let selection = settings.select(&[release.interface()]);
+        assert_eq!(
+            !selection.releases[0].lacks_rollup_config, is_passed,
+            "{commands:?}"
+        );
+        assert_eq!(settings.accepted_untested.len(), accepted.len());
+    }
+    assert!(!Settings::default().lacks_rollup_config());
+}
+
+#[test]
+fn each_release_of_an_upgrade_gets_only_its_own_file() {
+    let old = parse_settings("--raft.trailing-logs=1\nOP_CONDUCTOR_GONE=1");
+    let new = parse_settings("--raft.trailing-logs=2 --rpc.new");
+    let old_help = Help::new(&["raft.trailing-logs", "gone"]);
+    let new_help = Help::new(&["raft.trailing-logs", "rpc.new"]);
+    let selection = select(&[&old, &new], &[old_help.interface(), new_help.interface()]);
+    assert_eq!(selection.releases[0].arguments, ["--raft.trailing-logs=1"]);
+    assert_eq!(selection.releases[0].variables, ["OP_CONDUCTOR_GONE=1"]);
+    assert_eq!(
+        selection.releases[1].arguments,
+        ["--raft.trailing-logs=2", "--rpc.new=true"]
+    );
+    assert_eq!(selection.releases[1].variables, [""; 0]);
+    assert_eq!(selection.unread, []);
+    assert_eq!(selection.ignored, []);
+}
+
+#[test]
+fn image_must_be_named_exactly_and_be_the_same_for_all_servers() {
+    for (images, expected) in [
+        (&["a:5000/b:v1", "a:5000/b:v1"][..], r#"Ok("a:5000/b:v1")"#),
+        (&["b@sha256:00"], r#"Ok("b@sha256:00")"#),
+        (&["op-conductor:v0.9.4"], r#"Ok("op-conductor:v0.9.4")"#),
+        (&["b:v1", ""], "Err(Missing"),
+        (&["b:${TAG:-v1}"], "Err(Placeholder"),
+        (&["b:{{ tag }}"], "Err(Placeholder"),
+        (&["a:5000/b"], "Err(Untagged"),
+        (&["b:"], "Err(Untagged"),
+        (&["b:v1", "b:v2"], "Err(Differs"),
+    ] {
+        let mut text = "services:\n".to_owned();
+        for (index, image) in images.iter().enumerate() {
+            text += &format!("  s{index}: {{image: '{image}', command: op-conductor --paused}}\n");
+        }
+        let image = format!("{:?}", parse_settings(&text).image());
+        assert!(image.starts_with(expected), "{images:?}: {image}");
+    }
+    assert_eq!(parse_settings("--paused").image(), Err(ImageError::Missing));
+}
+
+#[test]
+fn only_the_program_and_the_shell_are_taken_from_a_command() {
+    let named = |path: &str| Program::Named(path.to_owned());
+    for (keys, program, shell) in [
+        ("user: a", Program::ImageCommand, ""),
+        ("command: --paused", Program::EntryPoint, ""),
+        (
+            "entrypoint: /app/op-conductor",
+            named("/app/op-conductor"),
+            "",
+        ),
+        (
+            "command: sh -ec 'a; exec ./op-conductor'",
+            named("./op-conductor"),
+            "sh -ec",
+        ),
+        ("command: bash -c ./start.sh", Program::Unknown, "bash -c"),
+        (
+            "command: tini -g -- op-conductor",
+            named("op-conductor"),
+            "",
+        ),
+        (
+            "command: gosu op-conductor /op-conductor --paused",
+            named("/op-conductor"),
+            "",
+        ),
+        (
+            "command: /start.sh --raft.storage.dir /var/op-conductor",
+            Program::Unknown,
+            "",
+        ),
+        ("command: $DIR/op-conductor", Program::Unknown, ""),
+    ] {
+        let text = format!("services:\n  a:\n    environment: [OP_CONDUCTOR_PAUSED=1]\n    {keys}");
+        let settings = read_with(&text, &[], &untested_names(&text)).unwrap();
+        let launch = settings.launches()[0];
+        assert_eq!(launch.program, program, "{keys}");
+        assert_eq!(launch.shell.join(" "), shell, "{keys}");
+    }
+    for (list, program) in [
+        ("--paused", Program::Unnamed),
+        (
+            "/opt/op-conductor --paused",
+            Program::Listed("/opt/op-conductor".to_owned()),
+        ),
+        ("$HOME/op-conductor --paused", Program::Unnamed),
+    ] {
+        assert_eq!(parse_settings(list).launches()[0].program, program);
+    }
+}
+
+#[test]
+fn mount_points_are_read_in_every_form() {
+    for text in [
+        "services:\n  a: {command: [--paused], volumes: [/a, '${DIR:-.}:/b:ro', {target: /c}]}",
+        "services:\n  a: {command: [--paused], volumes: ['C:/x:/a', 'x:/b'], configs: [x, {target: /c}]}",
+        "kind: Pod\nspec: {containers: [{args: [--paused], volumeMounts: [{mountPath: /a}, {mountPath: /b}, {mountPath: /c}]}]}",
+    ] {
+        assert_eq!(
+            parse_settings(text).mount_points(),
+            ["/a", "/b", "/c"].into(),
+            "{text}"
+        );
     }
 }
 

@@ -8,6 +8,8 @@
 //! | A variable in place of arguments | `untested:EXTRA_ARGS` |
 //! | All other commands of a script | `untested:script` |
 //! | An entry point other than op-conductor or `sh -c` | `untested:entrypoint` |
+//! | A program that is on a volume, or whose path has a variable | `untested:program` |
+//! | A missing required flag | `untested:required-flags` |
 //! | A missing object in `envFrom` | `untested:configmap/NAME` |
 //! | Compose's `env_file`, `extends` or `include` | `untested:env_file` |
 //! | Another container that may run op-conductor | `untested:container/NAME` |
@@ -23,12 +25,19 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use super::names::{is_port, usual_flag};
-use super::parse::{Launch, Omission, OmissionKind, Server, Value};
+use super::parse::{Omission, OmissionKind, Server, Value};
 use super::precedence::{OptionSettings, boolean, have_same_value};
 use super::release_settings::BOOTSTRAP;
+use super::required::REQUIRED_FLAGS_SUBJECT;
 use super::{ContainerFlags, Settings};
 use crate::gate::interface::{Change, ChangeKind, ChangeName, ChangeStatus};
-use crate::payload::Flag;
+
+const PROGRAM_SUBJECT: &str = "program";
+
+/// Returns the name that accepts a program which is not the image's.
+pub(in crate::gate) fn program_name() -> ChangeName {
+    ChangeName::new(ChangeKind::Untested, PROGRAM_SUBJECT)
+}
 
 /// A part of a deployment that the gate cannot test.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -53,12 +62,13 @@ impl Untested {
         }
     }
 
-    /// Returns the note that a report has for the item, once the user has accepted it.
-    pub(super) fn into_accepted_change(self) -> Change {
+    /// Returns the note that a report has for the item, once the user has accepted it. `title` names
+    /// the file.
+    pub(super) fn into_accepted_change(self, title: &str) -> Change {
         Change {
             name: self.name,
             status: ChangeStatus::Accepted,
-            description: format!("line {} of the settings: {}", self.line, self.problem),
+            description: format!("line {} of {title}: {}", self.line, self.problem),
         }
     }
 }
@@ -139,6 +149,11 @@ fn describe_omission(omission: &Omission) -> Untested {
             "the container starts a program that may change the settings".to_owned(),
             USE_LIST,
         ),
+        OmissionKind::ProgramPath => (
+            PROGRAM_SUBJECT.to_owned(),
+            "the file does not determine the path of op-conductor's program".to_owned(),
+            "Write the path into the file",
+        ),
         OmissionKind::Object(object) => (
             object.clone(),
             format!("{object} is not in the file, and may set variables"),
@@ -203,24 +218,22 @@ fn find_difference(
     })
 }
 
-/// Describes the required flags that a container lacks, and that the gate would supply. Only the image
-/// can still set them.
+/// Describes the required flags that a server lacks, and that the gate would supply. A flag that only
+/// some releases require is an item only once the user has accepted that it is supplied.
 fn find_missing_flags(settings: &Settings, server: &Server) -> Option<Untested> {
-    if server.launch == Launch::List || server.has_omissions {
-        return None;
+    let mut missing = settings.missing_flags(server);
+    if !settings.accepts_missing_flags {
+        missing.retain(|flag| flag.is_always_required() && !server.has_omissions);
     }
-    let required = Flag::all().iter().filter(|flag| flag.is_always_required());
-    let mut missing = Vec::from_iter(required.map(|flag| flag.name));
-    missing.retain(|flag| server.find(flag).is_none() && settings.find_verbatim(flag).is_none());
     if missing.is_empty() {
         return None;
     }
-    let flags = missing.join(", --");
+    let flags = Vec::from_iter(missing.iter().map(|flag| flag.name)).join(", --");
     Some(Untested::new(
-        "required-flags",
+        REQUIRED_FLAGS_SUBJECT,
         server.line,
-        format!("op-conductor exits without --{flags}, which the container does not set"),
-        "Add each flag to the file, or accept this item if the image sets it",
+        format!("op-conductor requires --{flags}, which the file does not set"),
+        "Add each flag to the file, or accept this item if the image or another file sets it",
     ))
 }
 

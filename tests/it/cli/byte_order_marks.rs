@@ -100,7 +100,8 @@ fn every_text_input_accepts_each_byte_order_mark() {
             ("rollup.json", "gate state --rollup-config rollup.json"),
             (
                 "settings.env",
-                "gate state --conductor-settings settings.env",
+                "gate state --target v0.9.4 --conductor-settings settings.env \
+                 --accept untested:required-flags",
             ),
         ]);
     }

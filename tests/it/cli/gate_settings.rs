@@ -6,19 +6,35 @@ use std::process::{Command, Stdio};
 
 use crate::common::command::command;
 use crate::common::output::{Capture, RunOutput};
-use crate::common::temp_dir;
+use crate::common::{assert_matches_schema, temp_dir};
 
 /// The message of a run whose settings were not refused.
 const NO_DOCKER: &str = "cannot connect to Docker";
+
+const SETTINGS: &str = include_str!("../../../deploy/systemd/op-conductor.env");
+/// The supplied Compose file, as Compose renders it.
+const COMPOSE: &str = include_str!("../../vectors/settings/compose-config.yaml");
+/// The image of [`COMPOSE`].
+const IMAGE: &str = "us-docker.pkg.dev/oplabs-tools-artifacts/images/op-conductor:v0.9.4";
 
 /// Runs `gate` on the sample cluster, which cannot be tested without Docker.
 fn run_gate(settings: &str) -> RunOutput {
     run_gate_with(settings, &["--sample"]).expect_exit(2)
 }
 
-/// Runs `gate` without a Docker daemon, with `settings` on its standard input.
+/// Runs `gate` on a release, unless `flags` name another target.
 fn run_gate_with(settings: &str, flags: &[&str]) -> RunOutput {
+    if flags.iter().any(|flag| flag.starts_with("--target")) {
+        return run_without_target(settings, flags);
+    }
+    run_without_target(settings, &[flags, &["--target=v0.9.4"]].concat())
+}
+
+/// Runs `gate` without a Docker daemon, with `settings` on its standard input. The file `old` has
+/// [`COMPOSE`].
+fn run_without_target(settings: &str, flags: &[&str]) -> RunOutput {
     let dir = temp_dir();
+    fs::write(dir.path().join("old"), COMPOSE).unwrap();
     let path = dir.path().join("settings");
     fs::write(&path, settings).unwrap();
     let socket = format!("unix://{}/missing.sock", dir.path().display());
@@ -72,7 +88,6 @@ fn untested_items_are_listed_with_the_ways_to_supply_and_to_accept_them() {
 
 #[test]
 fn deployment_without_a_head_fails_unless_it_starts_paused() {
-    const SETTINGS: &str = include_str!("../../../deploy/systemd/op-conductor.env");
     let cluster = ["--nodes=a=a.example:50050", "--initial-leader=a", "--json"];
     let report = run_gate_with(SETTINGS, &cluster).expect_exit(1).json();
     assert_eq!(report["targets"][0]["first_block"], "missing");
@@ -84,6 +99,71 @@ fn deployment_without_a_head_fails_unless_it_starts_paused() {
             .expect_exit(2)
             .expect_in_stdout(NO_DOCKER);
     }
+}
+
+#[test]
+fn image_of_the_settings_is_tested_unless_a_target_is_named() {
+    // This name is also that of a release.
+    let new = COMPOSE.replace(IMAGE, "op-conductor:v0.9.9");
+    let old = "--old-conductor-settings=old";
+    for (settings, flags, expected) in [
+        (COMPOSE, &[][..], IMAGE.to_owned()),
+        (COMPOSE, &[old], format!("{IMAGE}..{IMAGE}")),
+        (
+            &new,
+            &[old, "--no-rollback"],
+            format!("{IMAGE}..op-conductor:v0.9.9"),
+        ),
+        (&new, &["--target=fork:1"], "fork:1".to_owned()),
+        (&new, &[old, "--upgrade=a:1..a:2"], "a:1..a:2".to_owned()),
+    ] {
+        let output = run_without_target(settings, &[flags, &["--sample", "--json"]].concat());
+        let report = output.expect_exit(2).json();
+        assert_matches_schema("gate", &report);
+        let target = &report["targets"][0];
+        assert_eq!(target["target"], expected, "{flags:?}");
+        let files = target["settings_files"].as_array().unwrap();
+        assert_eq!(files.len(), 1 + usize::from(flags.contains(&old)));
+        assert_eq!(files[0]["old"], flags.contains(&old));
+    }
+}
+
+#[test]
+fn settings_that_do_not_name_one_image_need_a_target() {
+    for (settings, cause) in [
+        (SETTINGS.to_owned(), "does not name"),
+        (
+            COMPOSE.replace(IMAGE, "op-conductor"),
+            "neither a tag nor a digest",
+        ),
+        (COMPOSE.replace(IMAGE, "op-conductor:${TAG}"), "placeholder"),
+        (COMPOSE.replacen(IMAGE, "op-conductor:canary", 1), "differ"),
+    ] {
+        run_without_target(&settings, &["--sample"])
+            .expect_exit(2)
+            .expect_in_stderr(cause)
+            .expect_in_stderr("--target");
+        run_gate(&settings).expect_in_stdout(NO_DOCKER);
+    }
+}
+
+#[test]
+fn old_settings_are_refused_without_an_upgrade() {
+    run_gate_with(COMPOSE, &["--sample", "--old-conductor-settings=old"])
+        .expect_exit(2)
+        .expect_in_stderr("--upgrade");
+}
+
+#[test]
+fn list_needs_every_required_flag_unless_it_is_accepted_as_partial() {
+    let partial = SETTINGS.replace("OP_CONDUCTOR_NODE_RPC", "# ");
+    let refusal = run_gate(&partial).expect_in_stderr("--node.rpc").stderr;
+    let accept = refusal.split_whitespace().next_back().unwrap();
+    let report = run_gate_with(&partial, &["--sample", "--json", accept]).json();
+    assert_eq!(
+        report["targets"][0]["untested_parts"][0],
+        "gate supplied --node.rpc, which the settings do not set"
+    );
 }
 
 #[test]
@@ -146,7 +226,8 @@ fn list_of_a_running_process_has_no_secret_and_is_read_by_gate() {
     --rollupboost.ws-url
     ""
     "#);
-    run_gate(&list).expect_in_stdout(NO_DOCKER);
+    run_gate_with(&list, &["--sample", "--accept=untested:required-flags"])
+        .expect_in_stdout(NO_DOCKER);
 }
 
 #[test]

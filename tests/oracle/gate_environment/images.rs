@@ -158,7 +158,7 @@ fn security_context_of_the_settings_is_applied() {
         env!("CARGO_MANIFEST_DIR"),
         "/deploy/kubernetes/statefulset.yaml"
     );
-    let args = ["--conductor-settings", manifest];
+    let args = ["--target=v0.9.4", "--conductor-settings", manifest];
     assert_eq!(user_and_read_only(&args), "1000:1000 true");
 
     // The kubelet would not start this image, which runs as root.

@@ -1,6 +1,8 @@
 //! Tests which image `gate` runs and how, and what it reports if the host fails or the run is
 //! interrupted.
 
+mod commands;
+mod deployments;
 mod docker_proxy;
 mod host_faults;
 mod images;
@@ -66,7 +68,7 @@ fn built_image(target: &str) -> String {
     image.unwrap().name
 }
 
-/// An image that is derived from v0.9.4. It is removed when this value is dropped.
+/// An image with op-conductor v0.9.4. It is removed when this value is dropped.
 struct TestImage {
     name: String,
 }
@@ -79,15 +81,16 @@ impl TestImage {
 
     /// Builds an image with further Dockerfile `lines`, which can copy files from `context`.
     fn build_in(context: &Path, lines: &[&str]) -> TestImage {
+        TestImage::build_from(&built_image("v0.9.4"), context, lines)
+    }
+
+    /// Builds an image from the image `base`.
+    fn build_from(base: &str, context: &Path, lines: &[&str]) -> TestImage {
         static IMAGE_COUNT: AtomicUsize = AtomicUsize::new(0);
         let number = IMAGE_COUNT.fetch_add(1, Ordering::Relaxed);
         let name = format!("op-conductor:test-{}-{number}", std::process::id());
         // The label keeps parallel tests from sharing an image, which one of them would remove.
-        let dockerfile = format!(
-            "FROM {}\nLABEL test={name}\n{}\n",
-            built_image("v0.9.4"),
-            lines.join("\n")
-        );
+        let dockerfile = format!("FROM {base}\nLABEL test={name}\n{}\n", lines.join("\n"));
         fs::write(context.join("Dockerfile"), dockerfile).unwrap();
         docker(&["build", "-q", "-t", &name, context.to_str().unwrap()]);
         TestImage { name }

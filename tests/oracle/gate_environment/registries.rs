@@ -134,8 +134,12 @@ fn local_copy_is_tested_unless_its_tag_has_moved() {
 
     registry.set(Behavior::Serve(2));
     let moved = run_target(&args, 2)["reason"].to_string();
-    assert!(moved.contains(&format!("docker pull {}", image.name)));
-    assert!(moved.contains(&format!("pass {id} instead")), "{moved}");
+    // The local image may be the newer one, so the advice that replaces it comes last.
+    let ways = [
+        format!("pass {id} instead"),
+        format!("docker pull {}", image.name),
+    ];
+    assert!(ways.map(|way| moved.find(&way).expect(&moved)).is_sorted());
     assert_eq!(docker(&["inspect", "--format={{.Id}}", &image.name]), id);
 
     let by_id = run_target(&["--target", id], 2);

@@ -26,7 +26,7 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 use clap::builder::NonEmptyStringValueParser;
-use clap::{Args, ValueEnum};
+use clap::{ArgGroup, Args, ValueEnum};
 use futures_util::{StreamExt, stream};
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
@@ -35,6 +35,7 @@ use tokio::time::timeout;
 use self::backup_age::BackupAge;
 use self::cluster_options::ClusterOptions;
 use self::progress::ProgressPrinter;
+use self::settings_files::{SettingsFlag, deployed_target};
 use self::signals::{Interrupt, LEFTOVER_HINT, Signals};
 use self::state_source::TestedState;
 use self::target_names::Spelled;
@@ -64,8 +65,12 @@ Examples:
     op-conductor-init gate /backups --soak 60s \\
       --target example.org/op-conductor:v1.20.0
 
-  Test a rolling upgrade and its rollback with your own configuration:
-    op-conductor-init gate ./raft-state --upgrade v0.9.3..v0.9.4 \\
+  Test the upgrade between two versions of your rendered manifests:
+    op-conductor-init gate --sample --old-conductor-settings old.yaml \\
+      --conductor-settings new.yaml
+
+  Test the upgrade to your own build, and its rollback:
+    op-conductor-init gate ./raft-state --upgrade v0.9.4.../op-conductor \\
       --rollup-config rollup.json --conductor-settings op-conductor.env
 
 Exit status:
@@ -109,6 +114,7 @@ fn detailed_help() -> String {
 /// --nodes, gate uses ./raft-state if it exists, and otherwise a sample cluster. Requires Docker.
 #[derive(Debug, Args)]
 #[command(after_help = help_with_checks(), after_long_help = detailed_help())]
+#[command(group = ArgGroup::new("any_upgrade").args(["upgrade", "old_conductor_settings"]).multiple(true))]
 pub(crate) struct Options {
     /// Directory with one subdirectory per server, a backup of all servers or of one, a directory
     /// of backups (the latest is used), or a directory with a backup from each host [default:
@@ -121,7 +127,8 @@ pub(crate) struct Options {
     sample: bool,
 
     /// Release to test: a version such as v0.9.9, latest for the newest known one, an image name,
-    /// or raft:<version>. Repeatable [default: v0.9.4]
+    /// a program such as ./op-conductor, or raft:<version>. Repeatable [default: the image in the
+    /// settings, or without settings v0.9.4]
     #[arg(long, value_name = "TARGET", value_delimiter = ',')]
     target: Vec<Spelled<Target>>,
 
@@ -129,12 +136,12 @@ pub(crate) struct Options {
     #[arg(long, hide = true, value_name = "IMAGE", value_delimiter = ',', value_parser = NonEmptyStringValueParser::new())]
     image: Vec<String>,
 
-    /// Test a rolling upgrade from one release or image to another, and its rollback. Repeatable
+    /// Test a rolling upgrade from one target to another, and its rollback. Repeatable
     #[arg(long, value_name = "FROM..TO", value_delimiter = ',')]
     upgrade: Vec<Spelled<Upgrade>>,
 
     /// Skip the rollback after an upgrade
-    #[arg(long, requires = "upgrade")]
+    #[arg(long, requires = "any_upgrade")]
     no_rollback: bool,
 
     /// The op-node and execution client that each op-conductor connects to
@@ -148,10 +155,17 @@ pub(crate) struct Options {
     /// Your op-conductor's flags and variables: a list such as an environment file, rendered
     /// Kubernetes objects, or a Compose file
     ///
-    /// Every setting except addresses, paths and identities is tested. If the file does not contain a
-    /// setting's value, the run is refused until you supply or accept it.
+    /// The file's image and program are tested, with every setting except addresses, paths and
+    /// identities. If the file does not contain a setting's value, the run is refused until you supply or accept it.
     #[arg(long, value_name = "FILE")]
     conductor_settings: Option<PathBuf>,
+
+    /// The settings before an upgrade, which the old release also gets in the rollback [default: the
+    /// same as the new release]
+    ///
+    /// Without --upgrade, gate tests the upgrade between the images of the two files.
+    #[arg(long, value_name = "FILE", requires = "conductor_settings")]
+    old_conductor_settings: Option<PathBuf>,
 
     /// Flag to pass to op-conductor unchanged, as in --conductor-flag=--name=value. Repeatable
     #[arg(long, value_name = "FLAG", allow_hyphen_values = true)]
@@ -260,6 +274,9 @@ struct TestRun {
     copy: StateCopy,
     backup_age: Option<BackupAge>,
     settings: Settings,
+    old_settings: Option<Settings>,
+    /// The jobs, in the order of the output.
+    jobs: Vec<Job>,
     /// One report per job. Until a job has finished, its report says that it was interrupted.
     reports: Mutex<Vec<TargetReport>>,
 }
@@ -329,7 +346,8 @@ impl Options {
 
     /// Reads the settings and copies the state. Fails if no release could run on that state.
     fn prepare_run(&self) -> Result<TestRun, Failure> {
-        let settings = self.read_settings()?;
+        let (settings, old_settings) = self.read_settings()?;
+        let jobs = self.choose_jobs(&settings, old_settings.as_ref())?;
         let generate = |block| self.cluster.generate_state(&self.head, block);
         let (tested_state, mut copy) = match self.state_dir() {
             Some(path) => state_source::copy_state(path)?,
@@ -340,17 +358,19 @@ impl Options {
         }
 
         let mut reports = Vec::new();
-        for job in self.jobs() {
-            copy.check_for(&job)
+        for job in &jobs {
+            copy.check_for(job)
                 .map_err(|error| state_source::state_failure(&error, str::to_owned))?;
-            reports.push(gate::report_before_start(&copy, &job, self.gate_options()));
+            reports.push(gate::report_before_start(&copy, job, self.gate_options()));
         }
-        self.check_stack(&copy)?;
+        self.check_stack(&copy, &jobs)?;
         Ok(TestRun {
             backup_age: BackupAge::read(&tested_state, &copy),
             tested_state,
             copy,
             settings,
+            old_settings,
+            jobs,
             reports: Mutex::new(reports),
         })
     }
@@ -413,13 +433,8 @@ impl Options {
         default_dir.is_dir().then_some(default_dir)
     }
 
-    /// Reads the op-conductor settings and the rollup configuration that the flags name.
-    fn read_settings(&self) -> Result<Settings, Failure> {
-        let text = self
-            .conductor_settings
-            .as_deref()
-            .map(settings_files::read_settings)
-            .transpose()?;
+    /// Reads the settings that the flags describe, and those of the old release if it has its own.
+    fn read_settings(&self) -> Result<(Settings, Option<Settings>), Failure> {
         let rollup = self
             .rollup_config
             .as_deref()
@@ -431,7 +446,6 @@ impl Options {
             self.read_only.then_some(true)
         };
         let input = SettingsInput {
-            file: text.as_deref(),
             rollup,
             verbatim: self.conductor_flag.clone(),
             container: ContainerFlags {
@@ -439,17 +453,23 @@ impl Options {
                 read_only,
             },
             accepted: &self.accept,
+            ..SettingsInput::default()
         };
-        Settings::new(input).map_err(|error| settings_files::describe_refusal(&error))
+        let path = self.conductor_settings.as_deref();
+        let settings = settings_files::read_settings(SettingsFlag::New, path, input.clone())?;
+        let Some(old_path) = self.old_conductor_settings.as_deref() else {
+            return Ok((settings, None));
+        };
+        let old = settings_files::read_settings(SettingsFlag::Old, Some(old_path), input)?;
+        Ok((settings, Some(old)))
     }
 
     /// Checks that the real stack, if requested, supports the jobs and the number of servers.
-    fn check_stack(&self, copy: &StateCopy) -> Result<(), Failure> {
+    fn check_stack(&self, copy: &StateCopy, jobs: &[Job]) -> Result<(), Failure> {
         if self.stack == Stack::Stub {
             return Ok(());
         }
-        if let Some(job) = self
-            .jobs()
+        if let Some(job) = jobs
             .iter()
             .find(|job| !job.initial_target().has_conductor())
         {
@@ -467,15 +487,48 @@ impl Options {
         Ok(())
     }
 
-    fn uses_default_target(&self) -> bool {
-        self.target.is_empty() && self.image.is_empty() && self.upgrade.is_empty()
+    fn names_target(&self) -> bool {
+        !self.target.is_empty() || !self.image.is_empty() || !self.upgrade.is_empty()
     }
 
-    /// Returns the requested jobs, in the order of the output.
-    fn jobs(&self) -> Vec<Job> {
+    fn uses_default_target(&self) -> bool {
+        !self.names_target() && self.conductor_settings.is_none()
+    }
+
+    /// Returns the jobs that the user has named, or else the one that the settings describe.
+    fn choose_jobs(
+        &self,
+        settings: &Settings,
+        old: Option<&Settings>,
+    ) -> Result<Vec<Job>, Failure> {
         if self.uses_default_target() {
-            return vec![Job::Boot(Target::Conductor(Release::newest()))];
+            return Ok(vec![Job::Boot(Target::Conductor(Release::newest()))]);
         }
+        if self.names_target() {
+            if old.is_some() && self.upgrade.is_empty() {
+                let error = anyhow!(
+                    "--old-conductor-settings is for an upgrade, but only targets are named"
+                );
+                return Err(Failure::new(error).hint(
+                    "name the upgrade with --upgrade, or name no target to test the upgrade between \
+                     the images of the two files",
+                ));
+            }
+            return Ok(self.named_jobs());
+        }
+        let to = deployed_target(SettingsFlag::New, settings)?;
+        let Some(old) = old else {
+            return Ok(vec![Job::Boot(to)]);
+        };
+        Ok(vec![Job::Upgrade(Upgrade {
+            from: deployed_target(SettingsFlag::Old, old)?,
+            to,
+            rollback: !self.no_rollback,
+        })])
+    }
+
+    /// Returns the jobs that the user has named, in the order of the output.
+    fn named_jobs(&self) -> Vec<Job> {
         let images = self.image.iter().cloned().map(Target::Image);
         let targets = self
             .target
@@ -493,9 +546,9 @@ impl Options {
         targets.chain(upgrades).collect()
     }
 
-    /// Returns the requested jobs, with each name resolved against the local images.
-    async fn resolve_jobs(&self) -> Result<Vec<Job>, Failure> {
-        let mut jobs = self.jobs();
+    /// Returns the `jobs`, with each name that the user wrote resolved against the local images.
+    async fn resolve_jobs(&self, jobs: &[Job]) -> Result<Vec<Job>, Failure> {
+        let mut jobs = jobs.to_vec();
         for (job, target) in jobs.iter_mut().zip(&self.target) {
             *job = Job::Boot(target_names::resolve(&target.text, &target.value).await?);
         }
@@ -531,7 +584,7 @@ impl Options {
             let runs = pluralize(run_count as u64, "killed run", "killed runs");
             progress.report_step(&format!("removed the containers of {runs}"));
         }
-        stream::iter(self.resolve_jobs().await?.into_iter().enumerate())
+        stream::iter(self.resolve_jobs(&run.jobs).await?.into_iter().enumerate())
             .for_each_concurrent(self.parallel.get(), |(index, job)| async move {
                 let target = job.to_string();
                 let observer = Observer {
@@ -543,6 +596,7 @@ impl Options {
                     options: self.gate_options(),
                     accepted: &self.accept,
                     settings: Some(&run.settings),
+                    old_settings: run.old_settings.as_ref(),
                     observer: Some(observer),
                 };
                 let report =
@@ -608,6 +662,9 @@ mod tests {
             .unwrap()
             .to_string();
         let newest = crate::payload::Release::newest().name;
-        assert!(help.contains(&format!("[default: {newest}]")), "{help}");
+        assert!(
+            help.contains(&format!("without settings {newest}]")),
+            "{help}"
+        );
     }
 }

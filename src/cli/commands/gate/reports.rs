@@ -22,7 +22,7 @@ impl Options {
         interrupt: Option<Interrupt>,
     ) -> Result<Verdict, Failure> {
         let mut reports = run.reports();
-        for (job, report) in self.jobs().iter().zip(&mut reports) {
+        for (job, report) in run.jobs.iter().zip(&mut reports) {
             for (name, target) in self.requested_names(job) {
                 report.record_requested_name(name, target);
             }

@@ -1,4 +1,4 @@
-//! Reads the files of `--conductor-settings` and `--rollup-config`, and refuses those on which no
+//! Reads the settings files and the rollup configuration, and refuses those on which no
 //! release could be tested.
 
 use std::path::Path;
@@ -9,7 +9,9 @@ use serde_json::Value;
 
 use crate::cli::failure::{Failure, Message};
 use crate::durable::read_input;
-use crate::gate::{SettingsError, Untested};
+use crate::gate::{
+    ImageError, Settings, SettingsError, SettingsFile, SettingsInput, Target, Untested, sha256,
+};
 use crate::text::{check_json_size, decode_text};
 
 /// The maximum size of either file.
@@ -32,13 +34,62 @@ const REQUIRED_FIELDS: [&str; 10] = [
 const ROLLUP_CONFIG_HINT: &str =
     "pass the chain's rollup.json, or the result of op-node's optimism_rollupConfig";
 
-/// Returns the text of a settings file. A byte order mark stays, because it breaks a script.
-pub(super) fn read_settings(path: &Path) -> Result<String, Failure> {
-    read_marked_text(path).map_err(|error| Failure::new(error).context("--conductor-settings"))
+/// A flag that names a settings file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum SettingsFlag {
+    New,
+    Old,
+}
+
+impl SettingsFlag {
+    const fn name(self) -> &'static str {
+        match self {
+            SettingsFlag::New => "--conductor-settings",
+            SettingsFlag::Old => "--old-conductor-settings",
+        }
+    }
+}
+
+/// Returns the settings that the file at `path` adds to the rest of the `input`.
+pub(super) fn read_settings(
+    flag: SettingsFlag,
+    path: Option<&Path>,
+    input: SettingsInput<'_>,
+) -> Result<Settings, Failure> {
+    let file = path.map(read_marked_text).transpose();
+    let file = file.map_err(|error| Failure::new(error).context(flag.name()))?;
+    let source = path.zip(file.as_ref()).map(|(path, file)| SettingsFile {
+        path: path.display().to_string(),
+        is_old: flag == SettingsFlag::Old,
+        sha256: file.sha256.clone(),
+    });
+    let input = SettingsInput {
+        file: file.as_ref().map(|file| file.text.as_str()),
+        source,
+        ..input
+    };
+    Settings::new(input).map_err(|error| describe_refusal(flag, &error))
+}
+
+/// Returns the image that the `settings` of `flag` name. Its name is never taken for a release.
+pub(super) fn deployed_target(flag: SettingsFlag, settings: &Settings) -> Result<Target, Failure> {
+    let error = match settings.image() {
+        Ok(name) => return Ok(Target::Image(name.to_owned())),
+        Err(error) => error,
+    };
+    let name_target = "name what to test with --target or --upgrade";
+    let hint = match error {
+        ImageError::Missing | ImageError::Differs { .. } => name_target.to_owned(),
+        ImageError::Placeholder { .. } | ImageError::Untagged { .. } => format!(
+            "pass the rendered file, such as the output of `kubectl kustomize` or of `docker \
+             compose config`, or {name_target}"
+        ),
+    };
+    Err(Failure::new(error).context(flag.name()).hint(hint))
 }
 
 /// Returns the failure for a settings file that cannot be tested, with the ways forward.
-pub(super) fn describe_refusal(error: &SettingsError) -> Failure {
+fn describe_refusal(flag: SettingsFlag, error: &SettingsError) -> Failure {
     let mut hint = Message::with_command(
         "to get the list of a running op-conductor, see",
         "op-conductor-init explain guides/upgrade-testing#settings-of-a-running-op-conductor",
@@ -58,16 +109,14 @@ pub(super) fn describe_refusal(error: &SettingsError) -> Failure {
     for item in items {
         message = message.followed_by(format!("  {item}").into());
     }
-    Failure::new(message)
-        .context("--conductor-settings")
-        .hint(hint)
+    Failure::new(message).context(flag.name()).hint(hint)
 }
 
 /// Returns the content of a rollup configuration, in the encoding that op-conductor reads.
 pub(super) fn read_rollup_config(path: &Path) -> Result<Vec<u8>, Failure> {
-    let text =
+    let file =
         read_marked_text(path).map_err(|error| Failure::new(error).context("--rollup-config"))?;
-    let text = text.trim_start_matches('\u{feff}');
+    let text = file.text.trim_start_matches('\u{feff}');
     let parsed =
         check_json_size(text.as_bytes()).and_then(|()| serde_json::from_str::<Value>(text));
     let (problem, hint) = match parsed {
@@ -91,9 +140,14 @@ pub(super) fn read_rollup_config(path: &Path) -> Result<Vec<u8>, Failure> {
     Err(Failure::new(error).context("--rollup-config").hint(hint))
 }
 
+struct TextFile {
+    /// The text. It begins with a byte order mark if the file does, because that breaks a script.
+    text: String,
+    sha256: String,
+}
+
 /// Reads a text file that must not be empty. A failed `<(helm template ...)` leaves an empty one.
-/// The text begins with a byte order mark if the file does.
-fn read_marked_text(path: &Path) -> anyhow::Result<String> {
+fn read_marked_text(path: &Path) -> anyhow::Result<TextFile> {
     let bytes = read_input(path, MAX_FILE_LEN)?;
     let text = decode_text(&bytes).map_err(|error| anyhow!("{}: {error}", path.display()))?;
     if text.trim().is_empty() {
@@ -102,8 +156,9 @@ fn read_marked_text(path: &Path) -> anyhow::Result<String> {
             path.display()
         ));
     }
-    if Encoding::for_bom(&bytes).is_some() {
-        return Ok(format!("\u{feff}{text}"));
-    }
-    Ok(text.into_owned())
+    let mark = Encoding::for_bom(&bytes).map_or("", |_| "\u{feff}");
+    Ok(TextFile {
+        text: format!("{mark}{text}"),
+        sha256: sha256(&bytes),
+    })
 }

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use anyhow::anyhow;
 
 use crate::cli::failure::Failure;
-use crate::gate::{self, BUILD_IMAGE_HINT, Target, TargetMeaning, Upgrade};
+use crate::gate::{self, Target, TargetMeaning, Upgrade};
 use crate::payload::Release;
 
 /// The name of the newest release that the program knows.
@@ -81,8 +81,8 @@ pub(super) async fn resolve(name: &str, target: &Target) -> Result<Target, Failu
             )))
         }
         TargetMeaning::File => {
-            let error = anyhow!("{name} is a file, but gate tests only releases and images");
-            Err(Failure::new(error).hint(BUILD_IMAGE_HINT))
+            let error = anyhow!("{name} is a file, and no local image");
+            Err(Failure::new(error).hint(format!("write ./{name} to test that program")))
         }
     }
 }

@@ -12,8 +12,9 @@ use super::{
 };
 
 /// The keys of a project, apart from extensions. (compose-spec schema/compose-spec.json)
-const PROJECT_KEYS: [&str; 9] = [
-    "configs", "include", "models", "name", "networks", "secrets", "services", "version", "volumes",
+const PROJECT_KEYS: [&str; 10] = [
+    "configs", "include", "jobs", "models", "name", "networks", "secrets", "services", "version",
+    "volumes",
 ];
 
 /// Returns whether `document` is a Compose file. The values of a Helm chart can have the key
@@ -61,6 +62,11 @@ pub(super) fn read_service(name: &Node<'_>, service: &Node<'_>) -> Result<Contai
         command,
         // Unlike Kubernetes, Compose removes the image's entry point if this one is empty.
         replaces_entry_point: service.get("entrypoint").is_some(),
+        working_dir: service
+            .get("working_dir")
+            .and_then(Node::text)
+            .map(interpolate),
+        mount_points: read_mount_points(service),
         fault: None,
         invocation,
         security: Security {
@@ -69,6 +75,21 @@ pub(super) fn read_service(name: &Node<'_>, service: &Node<'_>) -> Result<Contai
             requires_non_root: false,
         },
     })
+}
+
+/// Returns the paths at which a service has a volume or a config. The short syntax of a volume is
+/// `[SOURCE:]TARGET[:MODE]`, and the source may begin with a drive letter.
+fn read_mount_points(service: &Node<'_>) -> Vec<String> {
+    let mut paths = Vec::new();
+    for key in ["volumes", "configs"] {
+        for mount in service.items_of(key).unwrap_or_default() {
+            let text = mount.get("target").unwrap_or(mount).text();
+            let text = interpolate(text.unwrap_or_default());
+            let target = text.rsplit(':').find(|part| part.starts_with('/'));
+            paths.extend(target.map(str::to_owned));
+        }
+    }
+    paths
 }
 
 /// Returns the omission for a key that refers to other files, if `node` has that key.

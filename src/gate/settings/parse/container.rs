@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use super::arguments::starts_like_flag;
+use super::arguments::{starts_like_conductor_flag, starts_like_flag};
 use super::error::FileError;
 use super::list::{read_script, split_script, starts_conductor};
 use super::{
-    Invocation, Launch, Omission, OmissionKind, ParsedFile, Security, Value, Word,
+    Invocation, Launch, Omission, OmissionKind, ParsedFile, Program, Security, Server, Value, Word,
     is_conductor_program, is_conductor_variable, last_path_element,
 };
 use crate::gate::settings::names::{SERVER_ID_FLAG, is_unique_to_conductor, variable_for_flag};
@@ -26,6 +26,10 @@ pub(super) struct Container {
     pub command: Vec<Word>,
     /// Whether `command` replaces the image's entry point, instead of following it.
     pub replaces_entry_point: bool,
+    /// The working directory, which may contain placeholders.
+    pub working_dir: Option<String>,
+    /// The paths that volumes cover.
+    pub mount_points: Vec<String>,
     /// The reason why the container cannot start, which matters only if it runs op-conductor.
     pub fault: Option<FileError>,
     /// The container's environment and omissions, without arguments.
@@ -37,8 +41,8 @@ pub(super) struct Container {
 enum Start<'a> {
     /// The image's entry point gets these arguments.
     Image(&'a [Word]),
-    /// The command names op-conductor, and gives it these arguments.
-    Conductor(&'a [Word]),
+    /// The command names this op-conductor, and gives it these arguments.
+    Conductor(&'a Word, &'a [Word]),
     /// A shell runs this script, with these positional parameters.
     Script(&'a Word, &'a [Word]),
     /// The command names another program, and gives it these arguments.
@@ -88,7 +92,7 @@ impl Container {
             return Ok(true);
         }
         Ok(match self.start() {
-            Start::Conductor(_) => true,
+            Start::Conductor(..) => true,
             // A fault in the script of another program is no reason to refuse the file.
             Start::Script(script, _) if script.text.contains("op-conductor") => {
                 split_script(script)?.iter().any(starts_conductor)
@@ -102,7 +106,7 @@ impl Container {
         match self.start() {
             Start::Image(_) => is_external(self.image_name()),
             Start::Other(program, _) => is_external(last_path_element(&program.text)),
-            Start::Conductor(_) | Start::Script(..) => false,
+            Start::Conductor(..) | Start::Script(..) => false,
         }
     }
 
@@ -139,7 +143,7 @@ impl Container {
         if starts_like_flag(&program.text) {
             Start::Image(&self.command)
         } else if is_conductor_program(&program.text) {
-            Start::Conductor(arguments)
+            Start::Conductor(program, arguments)
         } else if SHELLS.contains(&last_path_element(&program.text))
             && let Some((script, parameters)) = find_script(arguments)
         {
@@ -149,28 +153,28 @@ impl Container {
         }
     }
 
-    /// Returns what the command expects of the image's entry point.
-    fn launch(&self) -> Result<Launch, FileError> {
-        match self.start() {
-            Start::Image([flag, ..]) if self.replaces_entry_point => {
-                Err(FileError::FlagAsProgram { line: flag.line })
-            }
-            Start::Image([_, ..]) => Ok(Launch::FlagsAsArguments),
-            Start::Conductor(_) | Start::Script(..) if !self.replaces_entry_point => {
-                Ok(Launch::ProgramAsArgument)
-            }
-            _ => Ok(Launch::Other),
-        }
-    }
-
     fn add_to(mut self, file: &mut ParsedFile) -> Result<(), FileError> {
         if let Some(fault) = self.fault {
             return Err(fault);
         }
-        let launch = self.launch()?;
         let mut invocation = std::mem::take(&mut self.invocation);
+        let mut launch = Launch {
+            program: Program::Unknown,
+            replaces_entry_point: self.replaces_entry_point,
+            has_arguments: self.command.len() > 1,
+            ..Launch::default()
+        };
         match self.start() {
-            Start::Image(arguments) | Start::Conductor(arguments) => {
+            Start::Image([]) => launch.program = Program::ImageCommand,
+            Start::Image([flag, ..]) if self.replaces_entry_point => {
+                return Err(FileError::FlagAsProgram { line: flag.line });
+            }
+            Start::Image(arguments) => {
+                launch.program = Program::EntryPoint;
+                invocation.arguments = arguments.to_vec();
+            }
+            Start::Conductor(program, arguments) => {
+                invocation.program = Some(program.clone());
                 invocation.arguments = arguments.to_vec();
             }
             Start::Script(script, parameters) => {
@@ -179,14 +183,43 @@ impl Container {
                 {
                     return Err(FileError::FlagAfterScript { line: flag.line });
                 }
+                let shell = &self.command[..self.command.len() - parameters.len() - 1];
+                match shell.iter().map(Word::literal).collect() {
+                    Some(words) => launch.shell = words,
+                    None => invocation.omit(OmissionKind::EntryPoint, script.line),
+                }
                 invocation = read_script(&split_script(script)?, invocation)?;
             }
-            Start::Other(program, arguments) => {
-                invocation.omit(OmissionKind::EntryPoint, program.line);
-                invocation.arguments = forwarded_arguments(arguments).to_vec();
+            Start::Other(wrapper, arguments) => {
+                invocation.omit(OmissionKind::EntryPoint, wrapper.line);
+                let (program, arguments) = find_forwarded_command(arguments);
+                invocation.program = program.cloned();
+                invocation.arguments = arguments.to_vec();
             }
         }
-        file.add_server(self.line, invocation, self.security, launch)
+        if let Some(program) = &invocation.program {
+            match program.literal() {
+                Some(path) => launch.program = Program::Named(path),
+                // This omission is the file's and not the server's, because it adds no settings.
+                None => file.omissions.push(Omission {
+                    kind: OmissionKind::ProgramPath,
+                    line: program.line,
+                }),
+            }
+        }
+        let working_dir = self.working_dir.as_deref().map(Value::from_text);
+        launch.working_dir = working_dir.and_then(Value::into_literal);
+        launch.search_path = invocation.environment.get("PATH").and_then(Word::literal);
+
+        let server = Server {
+            line: self.line,
+            security: self.security,
+            launch,
+            image: (!self.image.is_empty()).then(|| Value::from_text(&self.image)),
+            mount_points: self.mount_points,
+            ..Server::default()
+        };
+        file.add_server(server, invocation)
     }
 }
 
@@ -222,17 +255,24 @@ fn find_script(arguments: &[Word]) -> Option<(&Word, &[Word])> {
     None
 }
 
-/// Returns the arguments that an entry point appears to pass on, as in `tini -- op-conductor --paused`
-/// or `start.sh --paused`. They are tested if the user accepts that entry point.
-fn forwarded_arguments(arguments: &[Word]) -> &[Word] {
-    let flags_start = arguments
-        .windows(2)
-        .position(|pair| is_conductor_program(&pair[0].text) && starts_like_flag(&pair[1].text));
-    match (flags_start, arguments.first()) {
-        (Some(index), _) => &arguments[index + 1..],
-        (None, Some(first)) if first.text.starts_with("--") && starts_like_flag(&first.text) => {
-            arguments
+/// Returns the op-conductor that a wrapper appears to start, and the flags that it appears to pass on,
+/// as in `tini -- op-conductor --paused` or `start.sh --paused`. They are tested if the user accepts
+/// that wrapper.
+fn find_forwarded_command(arguments: &[Word]) -> (Option<&Word>, &[Word]) {
+    for (index, word) in arguments.iter().enumerate() {
+        let rest = &arguments[index + 1..];
+        let is_followed_by_flags = rest.first().is_none_or(|next| starts_like_flag(&next.text));
+        // The value of a flag such as --raft.storage.dir may also end in op-conductor's name.
+        let is_value = word.text.contains('=')
+            || (index > 0 && starts_like_conductor_flag(&arguments[index - 1].text));
+        if is_conductor_program(&word.text) && is_followed_by_flags && !is_value {
+            return (Some(word), rest);
         }
-        (None, _) => &[],
+    }
+    match arguments.first() {
+        Some(first) if first.text.starts_with("--") && starts_like_flag(&first.text) => {
+            (None, arguments)
+        }
+        _ => (None, &[]),
     }
 }

@@ -100,11 +100,15 @@ pub(crate) enum FileError {
         second: &'static str,
         port: u64,
     },
-    #[error("the file has no container; add the workload or the service that runs op-conductor")]
+    #[error(
+        "the file has no container; add the workload or the service that runs op-conductor. If that \
+         service has a profile, `docker compose config` needs --profile"
+    )]
     NoContainer,
     #[error(
         "none of the file's {count} containers has an image or a program whose name is exactly \
-         op-conductor. For a Compose file with variables, pass the output of `docker compose config`"
+         op-conductor. For a Compose file with variables, pass the output of `docker compose config`. \
+         If op-conductor's service has a profile, that command needs --profile"
     )]
     NoConductor { count: usize },
 }

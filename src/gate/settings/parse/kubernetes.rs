@@ -226,6 +226,8 @@ impl<'a> Resolver<'a> {
             image: image.to_owned(),
             command,
             replaces_entry_point: !container.items_of("command")?.is_empty(),
+            working_dir: text_at(container, &["workingDir"]).map(str::to_owned),
+            mount_points: read_mount_points(container),
             fault: self
                 .missing_key_line
                 .take()
@@ -368,6 +370,14 @@ impl<'a> Resolver<'a> {
         }
         Ok(())
     }
+}
+
+fn read_mount_points(container: &Node<'_>) -> Vec<String> {
+    let mounts = container.items_of("volumeMounts").unwrap_or_default();
+    let paths = mounts
+        .iter()
+        .filter_map(|mount| text_at(mount, &["mountPath"]));
+    paths.map(str::to_owned).collect()
 }
 
 /// Returns the security context of `container`, whose values take precedence over those of its `pod`.

@@ -82,7 +82,7 @@ pub(super) fn read_script(
 /// Returns whether `command` runs op-conductor itself, possibly through `exec`.
 pub(super) fn starts_conductor(command: &Command) -> bool {
     let (_, words) = split_prefix(&command.words);
-    conductor_arguments(words).is_some()
+    split_start(words).is_some()
 }
 
 /// Splits a command into its leading assignments and the remaining words.
@@ -94,15 +94,15 @@ fn split_prefix(words: &[Word]) -> (&[Word], &[Word]) {
     words.split_at(assignment_count)
 }
 
-/// Returns the words after op-conductor's name, if `words` start op-conductor.
-fn conductor_arguments(words: &[Word]) -> Option<&[Word]> {
+/// Returns op-conductor's program and its arguments, if `words` start op-conductor.
+fn split_start(words: &[Word]) -> Option<(&Word, &[Word])> {
     let words = match words {
         [first, rest @ ..] if first.text == "exec" => rest,
         _ => words,
     };
     let (program, arguments) = words.split_first()?;
     let only_prints = matches!(arguments, [flag] if PRINTING_FLAGS.contains(&flag.text.as_str()));
-    (is_conductor_program(&program.text) && !only_prints).then_some(arguments)
+    (is_conductor_program(&program.text) && !only_prints).then_some((program, arguments))
 }
 
 /// Whether op-conductor gets the value of an assignment.
@@ -181,7 +181,7 @@ impl Reader {
         let line = first.line;
         let (assignments, words) = split_prefix(&command.words);
 
-        if let Some(arguments) = conductor_arguments(words) {
+        if let Some((program, arguments)) = split_start(words) {
             if self.is_start_conditional {
                 self.invocation.omit(OmissionKind::Start, line);
                 return Ok(false);
@@ -190,6 +190,7 @@ impl Reader {
                 return Err(FileError::SeveralServers { line });
             }
             self.has_start = true;
+            self.invocation.program = Some(program.clone());
             self.is_start_conditional = command.is_conditional;
             // A shell ends a command at the first line without a backslash.
             self.takes_flag_lines &= !command.is_continued;

@@ -10,6 +10,7 @@ mod compose;
 mod container;
 mod error;
 mod kubernetes;
+mod launch;
 mod list;
 mod placeholder;
 mod shell;
@@ -18,6 +19,7 @@ mod yaml;
 use std::collections::BTreeMap;
 
 pub(crate) use self::error::FileError;
+pub(in crate::gate) use self::launch::{Launch, Program};
 use self::yaml::{Content, Node};
 use super::names::{OWN_VARIABLE_PREFIX, VARIABLE_PREFIX, is_service_variable, option_name};
 
@@ -56,6 +58,13 @@ impl Value {
         }
     }
 
+    fn into_literal(self) -> Option<String> {
+        match self {
+            Value::Literal(text) => Some(text),
+            Value::External => None,
+        }
+    }
+
     pub(super) fn literal(&self) -> Option<&str> {
         match self {
             Value::Literal(text) => Some(text),
@@ -84,6 +93,8 @@ pub(super) enum OmissionKind {
     FlagsInVariable(String),
     /// A container starts another program than op-conductor or `sh -c`.
     EntryPoint,
+    /// A variable is part of the path of a container's op-conductor.
+    ProgramPath,
     /// `envFrom` refers to a missing object, such as `configmap/tuning`.
     Object(String),
     /// This key of a Compose file refers to other files or to the caller's environment.
@@ -102,20 +113,6 @@ pub(super) struct Security {
     pub requires_non_root: bool,
 }
 
-/// What a file says about the container of a server.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Launch {
-    /// The file is a list, which has no container and may be partial.
-    #[default]
-    List,
-    /// The image's entry point gets flags, so it must lead to op-conductor.
-    FlagsAsArguments,
-    /// The image's entry point gets a program, so it must not be op-conductor itself.
-    ProgramAsArgument,
-    /// The container replaces the image's entry point, or has no arguments of a known kind.
-    Other,
-}
-
 /// One op-conductor, or one template for several.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Server {
@@ -125,6 +122,10 @@ pub(super) struct Server {
     pub settings: Vec<Setting>,
     pub security: Security,
     pub launch: Launch,
+    /// The name of the container's image, if the file has one.
+    pub image: Option<Value>,
+    /// The paths in the container that volumes cover.
+    pub mount_points: Vec<String>,
     /// Whether a part that the file does not contain may add settings.
     pub has_omissions: bool,
 }
@@ -160,6 +161,11 @@ impl Word {
         Word { text, line }
     }
 
+    /// Returns the text, if the file contains all of it.
+    fn literal(&self) -> Option<String> {
+        Value::from_text(&self.text).into_literal()
+    }
+
     /// Returns a value that the file does not contain.
     fn external(line: usize) -> Word {
         Word::new(placeholder::new(""), line)
@@ -173,6 +179,8 @@ type Environment = BTreeMap<String, Word>;
 #[derive(Debug, Default)]
 struct Invocation {
     environment: Environment,
+    /// The word that names op-conductor, if there is one.
+    program: Option<Word>,
     arguments: Vec<Word>,
     omissions: Vec<Omission>,
 }
@@ -184,25 +192,17 @@ impl Invocation {
 }
 
 impl ParsedFile {
-    /// Adds the op-conductor that the file describes from `line` on.
-    fn add_server(
-        &mut self,
-        line: usize,
-        mut invocation: Invocation,
-        security: Security,
-        launch: Launch,
-    ) -> Result<(), FileError> {
+    /// Adds `server`, with the settings and the omissions of its `invocation`.
+    fn add_server(&mut self, server: Server, mut invocation: Invocation) -> Result<(), FileError> {
         let mut settings = read_variables(&invocation.environment);
         settings.extend(arguments::read_flags(
             &invocation.arguments,
             &mut invocation.omissions,
         )?);
         self.servers.push(Server {
-            line,
             settings,
-            security,
-            launch,
             has_omissions: !invocation.omissions.is_empty(),
+            ..server
         });
         self.omissions.append(&mut invocation.omissions);
         Ok(())
@@ -210,8 +210,15 @@ impl ParsedFile {
 
     /// Returns the content of a list, which describes one op-conductor and no container.
     fn from_list(invocation: Invocation) -> Result<ParsedFile, FileError> {
+        let mut server = Server {
+            line: 1,
+            ..Server::default()
+        };
+        if let Some(path) = invocation.program.as_ref().and_then(Word::literal) {
+            server.launch.program = Program::Listed(path);
+        }
         let mut file = ParsedFile::default();
-        file.add_server(1, invocation, Security::default(), Launch::List)?;
+        file.add_server(server, invocation)?;
         Ok(file)
     }
 }
@@ -239,7 +246,7 @@ fn is_conductor_variable(name: &str) -> bool {
 }
 
 /// Returns whether the last element of a program's path is exactly op-conductor's name.
-pub(super) fn is_conductor_program(path: &str) -> bool {
+fn is_conductor_program(path: &str) -> bool {
     last_path_element(path) == "op-conductor"
 }
 
@@ -288,7 +295,7 @@ fn parse_yaml(text: &str) -> Result<ParsedFile, FileError> {
             ParsedFile::from_list(Invocation {
                 omissions: list::find_flags_in_variables(&environment),
                 environment,
-                arguments: Vec::new(),
+                ..Invocation::default()
             })
         }
         _ => Err(FileError::UnknownForm),

@@ -10,6 +10,12 @@ fn project(keys: &str) -> String {
 }
 
 #[test]
+fn project_may_have_jobs() {
+    let text = project("command: --paused") + "jobs:\n  backup: {image: op-conductor-init}";
+    assert_eq!(read(&text), "--paused=true");
+}
+
+#[test]
 fn command_is_read_in_every_form() {
     for keys in [
         "command: [--raft.lease-timeout, 5s, --paused]",
