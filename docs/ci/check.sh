@@ -75,13 +75,9 @@ if [ "$step" != gate ] && [ "${SAMPLE:-}" != true ]; then
 fi
 
 if [ "${NEWEST:-}" = true ] && [ "$step" != verify ]; then
-    images=us-docker.pkg.dev/oplabs-tools-artifacts/images
     newest=$(list_releases | tail -1)
     [ -n "$newest" ] || exit $((verified ? verified : 2))
-    # Some releases are only in the second place.
-    for image in "$images/op-conductor:$newest" "$images/nexus/op-conductor:$newest"; do
-        ! docker manifest inspect "$image" >/dev/null 2>&1 || break
-    done
+    image=us-docker.pkg.dev/oplabs-tools-artifacts/images/op-conductor:$newest
     if [ -n "${DEPLOYED:-}" ]; then
         UPGRADES=${UPGRADES:+$UPGRADES,}$DEPLOYED..$image
     else

@@ -150,13 +150,13 @@ fn notes_of_a_release_are_only_its_own_section() {
 }
 
 #[test]
-fn newest_release_is_booted_from_the_registry_that_has_it() {
+fn newest_release_is_booted_from_the_usual_repository_whatever_docker_can_inspect() {
     let job = job_dir();
     let tags = "echo 0 refs/tags/op-conductor/v0.9.10; echo 0 refs/tags/op-conductor/v0.9.9; echo \
                 0 refs/tags/op-conductor/v0.9.11-rc.1";
     let stubs = [
         ("git", tags),
-        ("docker", "echo \"$3\" | grep -q nexus"),
+        ("docker", "false"),
         ("op-conductor-init", "echo $OP_CONDUCTOR_INIT_GATE_IMAGE"),
     ];
     let mut bash = shell_with_stubs(job.path(), &stubs);
@@ -164,7 +164,7 @@ fn newest_release_is_booted_from_the_registry_that_has_it() {
         .env("NEWEST", "true")
         .args([&format!("{ROOT}/docs/ci/check.sh"), "gate"])
         .capture();
-    let image = "us-docker.pkg.dev/oplabs-tools-artifacts/images/nexus/op-conductor:v0.9.10";
+    let image = "us-docker.pkg.dev/oplabs-tools-artifacts/images/op-conductor:v0.9.10";
     assert_eq!(output.stdout.trim(), image, "{output}");
 }
 
