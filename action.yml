@@ -11,7 +11,7 @@ inputs:
     description: TOML file with flags for the verify and gate commands, including those that have no input, such as accept. Defaults to gate.toml if that file exists.
     default: ""
   targets:
-    description: Comma-separated op-conductor releases, such as v0.9.4, or Raft versions, such as raft:1.7.3. Defaults to the default release of `gate`, which `gate --help` names.
+    description: Comma-separated op-conductor releases, such as v0.9.4, programs, such as ./op-conductor, or Raft versions, such as raft:1.7.3. Defaults to the image in conductor-settings, or without that input to the release that `gate --help` names.
     default: ""
   images:
     description: Comma-separated op-conductor container images to test.
@@ -33,6 +33,9 @@ inputs:
     default: ""
   conductor-settings:
     description: The settings of your op-conductor, as an environment file or another list of flags and variables, as rendered Kubernetes objects, or as a Compose file.
+    default: ""
+  old-conductor-settings:
+    description: The settings before an upgrade, in the same forms. Unless you name an upgrade, the action tests the one between the images of the two files.
     default: ""
   rollup-config:
     description: The rollup configuration of your chain.
@@ -179,6 +182,7 @@ runs:
         OP_CONDUCTOR_INIT_GATE_NO_ROLLBACK: ${{ inputs.no-rollback }}
         OP_CONDUCTOR_INIT_GATE_STACK: ${{ inputs.stack }}
         OP_CONDUCTOR_INIT_GATE_CONDUCTOR_SETTINGS: ${{ inputs.conductor-settings }}
+        OP_CONDUCTOR_INIT_GATE_OLD_CONDUCTOR_SETTINGS: ${{ inputs.old-conductor-settings }}
         OP_CONDUCTOR_INIT_GATE_ROLLUP_CONFIG: ${{ inputs.rollup-config }}
         OP_CONDUCTOR_INIT_GATE_TIMEOUT: ${{ inputs.timeout }}
         OP_CONDUCTOR_INIT_GATE_PARALLEL: ${{ inputs.parallel }}

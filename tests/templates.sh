@@ -11,8 +11,7 @@ command -v actionlint >/dev/null || GOBIN=$tools/bin go install github.com/rhysd
 command -v gitlab-ci-local >/dev/null || npm install --silent --no-audit --no-fund --prefix "$tools" gitlab-ci-local@4.61
 scratch=$(mktemp -d)
 place=$scratch/project
-fork_image=op-conductor-init-templates-$$:new
-trap 'rm -rf "$scratch"; docker rmi "$fork_image" >/dev/null 2>&1 || true' EXIT
+trap 'rm -rf "$scratch"' EXIT
 
 mkdir -p "$place/.github/workflows"
 cp action.yml "$place"
@@ -106,26 +105,25 @@ BUILT_PROGRAM=$scratch/passing-program run_github_job "$scratch/empty" "$scratch
 [ "$(grep -c '^artifact: gate-twice-' "$log")" = 2 ] || fail "expected an artifact for each use of the action"
 echo "two uses of the action: fine"
 
-# The workflow for a fork builds a small Go program with the guide's Dockerfile. In place of gate, a script prints its arguments
-# and its configuration file, and starts the image.
+# The workflow for a fork builds a small Go program. In place of gate, a script prints its arguments
+# and its configuration file, and starts the program.
 guide=$root/docs/guides/test-a-fork.md
 cache=$scratch/fork-cache
 mkdir -p "$cache" "$scratch/fork/op-conductor/cmd"
 echo 'module example.org/fork' >"$scratch/fork/go.mod"
 echo 'package main; func main() { println("the fork runs") }' >"$scratch/fork/op-conductor/cmd/main.go"
-sed -n '/^ *FROM /,/^ *ENTRYPOINT /s/^ *//p' "$guide" >"$scratch/fork/op-conductor/gate.Dockerfile"
 printf '[gate]\naccept = ["shutdown"]\n' >"$scratch/fork/gate.toml"
-sed "s/my-conductor:new/$fork_image/" "$root/docs/ci/github-fork.yml" >"$scratch/fork.yml"
+cp "$root/docs/ci/github-fork.yml" "$scratch/fork.yml"
 cat >"$scratch/fake-program" <<EOF
 #!/bin/sh
 [ "\$1" != --version ] || exec echo op-conductor-init 0.0.0
 echo "\$*"
 cat "\${OP_CONDUCTOR_INIT_CONFIG%%:*}"
-docker run --rm --network none $fork_image
+./op-conductor/bin/op-conductor
 EOF
 chmod +x "$scratch/fake-program"
 BUILT_PROGRAM=$scratch/fake-program run_github_job "$scratch/fork" "$scratch/fork.yml" upgrade || fail "the job of a fork failed"
-for text in "gate --sample=true --upgrade v0.9.4..$fork_image --fail-on warning " 'accept = ["shutdown"]' "the fork runs"; do
+for text in "gate --sample=true --upgrade v0.9.4.../op-conductor/bin/op-conductor --fail-on warning " 'accept = ["shutdown"]' "the fork runs"; do
     grep -qF "$text" "$log" || fail "the job of a fork did not print: $text"
 done
 
@@ -146,9 +144,27 @@ echo 'package main; import "example.org/fork/op-core/superchain"; func main() { 
 GIT_ALLOW_PROTOCOL="file" run_github_job "$scratch/fork" "$scratch/fork.yml" upgrade || fail "the job of a recent fork failed"
 grep -qF "the fork has a chain" "$log" || fail "the job of a recent fork did not generate the file"
 # The guide must have the commands that the workflow has just run.
-commands="((go|docker) build -|git submodule |bash op-core)[^\`]*"
+commands="(go build -|git submodule |bash op-core)[^\`]*"
 diff <(grep -oE "$commands" "$guide" | sort) <(grep -oE "$commands" "$root/docs/ci/github-fork.yml" | sort)
 echo "workflow of a fork: fine"
+
+# The workflow for a pull request renders both versions of the files. Without Docker, gate still names the upgrade that it would test.
+cache=$scratch/upgrade-cache
+mkdir -p "$cache" "$scratch/deployment/deploy/kubernetes"
+printf '#!/bin/sh\ncat "$2/rendered.yaml"\n' >"$scratch/stubs/kubectl"
+chmod +x "$scratch/stubs/kubectl"
+git init --quiet "$scratch/deployment"
+for tag in old new; do
+    sed "s#image: .*/op-conductor:.*#image: fork/op-conductor:$tag#" "$root/tests/vectors/settings/kustomize.yaml" \
+        >"$scratch/deployment/deploy/kubernetes/rendered.yaml"
+    git -C "$scratch/deployment" add --all
+    git -C "$scratch/deployment" -c user.name=test -c user.email=test@example.org commit --quiet --message test
+done
+if DOCKER_HOST=unix://$scratch/absent.sock run_github_job "$scratch/deployment" "$root/docs/ci/github-image-change.yml" upgrade; then
+    fail "the job of a pull request passed without Docker"
+fi
+grep -qF "from fork/op-conductor:old to fork/op-conductor:new" "$log" || fail "the job of a pull request did not test its upgrade"
+echo "workflow of a pull request: fine"
 
 mkdir ci
 cp "$root/docs/ci/gitlab-ci.yml" ci

@@ -1,5 +1,4 @@
-# An example workflow for GitHub Actions that tests each change to a fork of op-conductor. It needs the file
-# op-conductor/gate.Dockerfile from docs/guides/test-a-fork.md. Copy the workflow to .github/workflows/, and
+# An example workflow for GitHub Actions that tests each change to a fork of op-conductor. Copy the workflow to .github/workflows/, and
 # replace OWNER and REF with the owner and the version of the action.
 name: op-conductor fork
 on:
@@ -22,14 +21,12 @@ jobs:
             git submodule update --init --depth 1 superchain-registry
             bash op-core/superchain/sync-superchain.sh
           fi
-      - name: Build the image
-        run: |
-          CGO_ENABLED=0 GOOS=linux go build -o op-conductor/bin/op-conductor ./op-conductor/cmd
-          docker build --tag my-conductor:new --file op-conductor/gate.Dockerfile op-conductor/bin
+      - name: Build the program
+        run: CGO_ENABLED=0 GOOS=linux go build -o op-conductor/bin/op-conductor ./op-conductor/cmd
       # To accept an intended change, add its name to the list `accept` in the table [gate] of gate.toml.
       - uses: OWNER/op-conductor-init@REF
         with:
           sample: "true"
           # Replace v0.9.4 with the release or the image that you run.
-          upgrades: v0.9.4..my-conductor:new
+          upgrades: v0.9.4.../op-conductor/bin/op-conductor
           fail-on: warning

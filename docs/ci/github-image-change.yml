@@ -1,10 +1,13 @@
-# An example workflow for GitHub Actions that tests a pull request which changes op-conductor's image. It assumes that the file
-# deploy/op-conductor.image names the image. Replace OWNER and REF with the owner and the version of the action.
-# Also run the action on your default branch, as github-workflow.yml does. Otherwise, each new pull request builds op-conductor-init.
-name: op-conductor image
+# An example workflow for GitHub Actions that tests a pull request which changes op-conductor's image or settings. It tests the upgrade
+# from the deployed files to the changed ones, and its rollback. Replace OWNER and REF with the owner and the version of the action.
+name: op-conductor upgrade
 on:
   pull_request:
-    paths: [deploy/op-conductor.*, deploy/rollup.json]
+    paths: [deploy/kubernetes/**, docker/**]
+  # Name your default branch here. Its runs cache op-conductor-init for all pull requests.
+  push:
+    branches: [main]
+    paths: [deploy/kubernetes/**, docker/**]
 jobs:
   upgrade:
     runs-on: ubuntu-24.04
@@ -12,19 +15,23 @@ jobs:
       - uses: actions/checkout@v6
         with:
           fetch-depth: 2
-      # The checkout merges the pull request, so its first parent has the deployed image.
-      - id: images
-        run: echo "upgrade=$(git show HEAD^:deploy/op-conductor.image)..$(cat deploy/op-conductor.image)" >>"$GITHUB_OUTPUT"
-      # Replace this with the command that copies the latest backup of one server, or of each, into the directory backup.
-      - run: ./scripts/fetch-latest-backup backup
+      # The checkout merges the pull request, so its first parent has the deployed files.
+      - name: Render the old and the new deployment
+        env:
+          # With Compose, commit docker/.env, and write: docker compose --project-directory docker config
+          RENDER: kubectl kustomize deploy/kubernetes
+        run: |
+          git worktree add --quiet --detach "$RUNNER_TEMP/deployed" HEAD^
+          (cd "$RUNNER_TEMP/deployed" && sh -c "$RENDER") >"$RUNNER_TEMP/old.yaml"
+          sh -c "$RENDER" >"$RUNNER_TEMP/new.yaml"
       - uses: actions/setup-go@v6
         with:
           go-version: "1.26"
           cache: false
+      # The sample cluster needs no access to production. If an image is private, log in and pull it before this step.
       - uses: OWNER/op-conductor-init@REF
         with:
-          state-dir: backup
-          upgrades: ${{ steps.images.outputs.upgrade }}
-          conductor-settings: deploy/op-conductor.env
-          rollup-config: deploy/rollup.json
+          sample: "true"
+          old-conductor-settings: ${{ runner.temp }}/old.yaml
+          conductor-settings: ${{ runner.temp }}/new.yaml
           fail-on: warning
