@@ -366,22 +366,23 @@ fn report_that_fills_the_disk_is_only_a_warning() {
     assert!(
         output
             .stdout
-            .starts_with("OK: raft:1.7.3 accepts the sample cluster\n")
+            .starts_with("OK: raft:1.7.3 accepts the sample cluster (only ")
     );
 }
 
 #[test]
-fn passed_report_fits_one_screen_and_ends_with_the_verdict() {
+fn passed_report_is_short_and_ends_with_the_verdict() {
     let output = run_gate(&["--sample", "--checks=follower,proxy"]).expect_exit(0);
     let lines: Vec<&str> = output.stdout.lines().collect();
-    assert!(lines.len() <= 24, "{output}");
+    assert!(lines.len() <= 32, "{output}");
     assert_eq!(lines.first(), lines.last());
-    assert!(!output.stdout.contains("note:"), "{output}");
+    assert!(lines[0].ends_with("(only 10 of 25 checks)"), "{output}");
+    assert!(!output.stdout.contains("ote:"), "{output}");
     output
         .expect_in_stdout("proxy")
-        .expect_in_stdout("not tested: ");
+        .expect_in_stdout("(omitted by --checks)");
 
-    run_gate_without_docker(&["--sample", "-v"]).expect_in_stdout("note:");
+    run_gate_without_docker(&["--sample", "-v"]).expect_in_stdout("no errors or warnings");
 }
 
 #[test]
@@ -672,13 +673,14 @@ fn missing_docker_is_reported_in_every_format_with_status_2() {
             .starts_with("error: op-conductor:v0.9.4: cannot connect")
     );
 
-    // The text output has the error once.
+    // The text output has the error in its first and last line, and names no skipped check.
     let stdout = run_gate_without_docker(&[]).stdout;
-    assert_eq!(
-        stdout.matches("cannot connect to Docker").count(),
-        1,
+    assert!(
+        stdout.starts_with("INCOMPLETE: v0.9.4 could not be tested: cannot connect to Docker"),
         "{stdout}"
     );
+    assert_eq!(stdout.matches("cannot connect to Docker").count(), 2);
+    assert!(!stdout.contains("first-leader"), "{stdout}");
 
     // An empty `DOCKER_HOST` has its own message.
     let stderr = GateProcess::spawn(&["--quiet"], &[("DOCKER_HOST", "")])
@@ -784,8 +786,9 @@ fn html_report_matches_the_json_report() {
     let html = fs::read_to_string(&html_path).unwrap();
 
     let target = &report["targets"][0];
+    let (_, timelines) = html.split_once("<summary>Timelines").unwrap();
     assert_eq!(
-        html.matches("<li>").count(),
+        timelines.matches("<li>").count(),
         target["timeline"].as_array().unwrap().len()
     );
     assert_eq!(
@@ -804,8 +807,9 @@ fn html_report_matches_the_json_report() {
         assert!(html.contains(check["detail"].as_str().unwrap()), "{check}");
     }
     let parts = [
+        "What was tested",
+        "What was not tested",
         "</table>",
-        "Note: ",
         "<details><summary>Timelines",
         "<figure>",
     ];
@@ -864,7 +868,7 @@ fn unknown_rollup_field_or_flag_fails_the_release_and_rpc_urls_are_ignored() {
     );
     assert!(sentence.contains("a_fork_of_next_year_time"), "{sentence}");
     assert!(
-        sentence.ends_with("v0.9.4 accepts the sample cluster"),
+        sentence.ends_with("v0.9.4 accepts the sample cluster (only 8 of 25 checks)"),
         "{sentence}"
     );
     assert_eq!(

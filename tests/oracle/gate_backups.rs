@@ -105,9 +105,10 @@ fn release_runs_on_the_most_advanced_of_backups_from_different_times() {
         report["built_from"],
         json!({"backup": most_advanced, "method": "copied", "server": "b"})
     );
-    run_gate(&[backups.to_str().unwrap(), "--checks=none"])
+    let output = run_gate(&[backups.to_str().unwrap(), "--checks=none"])
         .expect_exit(0)
-        .expect_in_stdout("no current backup holds a quorum");
+        .expect_in_stdout("a copy of the state of b");
+    assert!(output.stdout.starts_with("OK: "), "{output}");
 }
 
 /// No server of a real cluster can have received a snapshot that no other server took.

@@ -582,9 +582,10 @@ fn renamed_variable_of_the_settings_fails_the_release_until_it_is_accepted() {
         "gate: FAILED",
         "** line 1",
         accept,
+        "- **Date:** ",
+        "- **State:** ",
+        "| Breaking change | this run | line 1",
         "| passed | state-left",
-        "- Date: ",
-        "- State: ",
     ];
     let positions = parts.map(|part| summary.find(part).expect(&summary));
     assert!(positions.is_sorted(), "{summary}");

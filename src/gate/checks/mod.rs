@@ -153,8 +153,9 @@ fn add_failure(result: CheckResult, reason: &str, accept_flag: &str) -> CheckErr
 }
 
 /// One of the two releases of an upgrade. In any other job, both sides are the target.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Side {
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Side {
     Old,
     New,
 }

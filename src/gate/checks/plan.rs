@@ -55,13 +55,19 @@ pub(in crate::gate) struct Plan {
     pub checks: Vec<PlannedCheck>,
     /// The checks that the options leave out.
     pub omitted: Vec<UntestedCheck>,
+    /// The names of the omitted checks that only `--stack real` or `--soak` adds to a run.
+    pub opt_in: Vec<String>,
 }
 
 impl Plan {
     pub(in crate::gate) fn new(job: &Job, options: GateOptions, server_count: usize) -> Plan {
         let mut plan = Plan::default();
         for check in complete_sequence(job, server_count) {
-            match omission_reason(check.kind, job, options) {
+            let missing_option = missing_option(check.kind, options);
+            if missing_option.is_some() {
+                plan.opt_in.push(check.to_string());
+            }
+            match missing_option.or_else(|| omission_reason(check.kind, job, options)) {
                 None => plan.checks.push(check),
                 Some(reason) => plan.omitted.push(UntestedCheck {
                     name: check.to_string(),
@@ -122,15 +128,23 @@ fn applies_to(kind: CheckKind, job: &Job) -> bool {
     is_part_of_job && (properties.subject == Subject::Raft || job.initial_target().has_conductor())
 }
 
-/// Returns the reason why the options leave a check out, if they do.
-fn omission_reason(kind: CheckKind, job: &Job, options: GateOptions) -> Option<&'static str> {
+/// Returns the advice for a check that runs only with an option which is missing.
+fn missing_option(kind: CheckKind, options: GateOptions) -> Option<&'static str> {
     let properties = kind.properties();
-    let skips_rollback = matches!(job, Job::Upgrade(upgrade) if !upgrade.rollback);
     if properties.stacks == Stacks::Real && options.stack != Stack::Real {
         Some("use --stack real")
     } else if properties.selection == Selection::Soak && options.soak.is_none() {
         Some("use --soak")
-    } else if matches!(properties.stage, Stage::Rollback | Stage::Reverted) && skips_rollback {
+    } else {
+        None
+    }
+}
+
+/// Returns the reason why the options leave a check out, if they do.
+fn omission_reason(kind: CheckKind, job: &Job, options: GateOptions) -> Option<&'static str> {
+    let properties = kind.properties();
+    let skips_rollback = matches!(job, Job::Upgrade(upgrade) if !upgrade.rollback);
+    if matches!(properties.stage, Stage::Rollback | Stage::Reverted) && skips_rollback {
         Some("omitted by --no-rollback")
     } else if !options.checks.includes(kind) {
         Some("omitted by --checks")

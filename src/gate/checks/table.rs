@@ -1,6 +1,6 @@
 //! The table of all checks. docs/reference/gate-checks.md describes each of them.
 
-use super::{CheckContext, CheckResult};
+use super::{CheckContext, CheckResult, Side};
 
 /// Defines [`CheckKind`] from rows of the form `Variant = "name", method, columns...;`, where the
 /// method belongs to [`CheckContext`], and the columns are the fields of [`Properties`].
@@ -218,6 +218,16 @@ impl CheckKind {
     /// Returns whether `--checks` can leave the check out.
     pub(in crate::gate) fn is_optional(self) -> bool {
         self.properties().selection == Selection::Optional
+    }
+
+    /// Returns the release of an upgrade that alone can fail the check, if there is one. After the
+    /// rollback, the new release may be to blame for the state that it has left.
+    pub(in crate::gate) fn tested_side(self) -> Option<Side> {
+        match self.properties().stage {
+            Stage::Start if self != CheckKind::State => Some(Side::Old),
+            Stage::Upgraded | Stage::Release => Some(Side::New),
+            _ => None,
+        }
     }
 
     /// Returns whether the check starts servers of its own, which are in no cluster's timeline.

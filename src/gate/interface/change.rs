@@ -60,26 +60,17 @@ impl Change {
         Change { status, ..self }
     }
 
-    /// Returns the progress message for a breaking change of `job`, whose checks have yet to run.
-    pub(crate) fn announce(&self, job: &impl std::fmt::Display) -> String {
-        format!("{job}: breaking change: {}", self.description)
+    /// Describes the change, together with the flag that accepts it.
+    pub(in crate::gate) fn explain(&self, accepted: &AcceptedNames) -> String {
+        let flag = accepted.flag_with(std::slice::from_ref(&self.name));
+        format!("{}. If that is intended, pass {flag}", self.description)
     }
 
-    /// Describes the change, together with the flag that accepts it or the reason why it is a note.
-    pub(in crate::gate) fn explain(&self, accepted: &AcceptedNames) -> String {
-        let Change {
-            name, description, ..
-        } = self;
-        match self.status {
-            ChangeStatus::Breaking | ChangeStatus::Warning => {
-                let flag = accepted.flag_with(std::slice::from_ref(name));
-                format!("{description}. If that is intended, pass {flag}")
-            }
-            ChangeStatus::Accepted => format!("{description} (accepted)"),
-            ChangeStatus::Upstream => format!("{description} (a change of upstream)"),
-            ChangeStatus::Unaffected => format!("{description} (your settings are not affected)"),
-            ChangeStatus::Unconfirmed | ChangeStatus::Added => description.clone(),
-        }
+    /// Returns whether this is something that was not tested, and not a difference of the release.
+    pub(in crate::gate) fn is_gap_of_test(&self) -> bool {
+        let is_about_settings =
+            [ChangeKind::Setting, ChangeKind::Untested].contains(&self.name.kind());
+        is_about_settings || self.status == ChangeStatus::Unconfirmed
     }
 }
 

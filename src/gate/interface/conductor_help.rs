@@ -73,7 +73,9 @@ fn parse_default(line: &str) -> Option<String> {
 /// The differences between the flags of the old and the new release of an upgrade.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
 pub(crate) struct FlagChanges {
-    added: Vec<String>,
+    pub(crate) added: Vec<String>,
+    /// The flags that the new release accepts, although only the old one lists them.
+    pub(crate) hidden: Vec<String>,
     pub(crate) removed: Vec<String>,
     pub(super) changed_defaults: Vec<ChangedDefault>,
     removed_variables: Vec<String>,
@@ -111,8 +113,10 @@ impl FlagChanges {
 
     /// Keeps the flags that the new release only hides from counting as removed.
     pub(crate) fn without_hidden(mut self, hidden_flags: &BTreeSet<String>) -> FlagChanges {
-        self.removed
-            .retain(|flag| !hidden_flags.contains(flag.trim_start_matches('-')));
+        let hidden = self.removed.extract_if(.., |flag| {
+            hidden_flags.contains(flag.trim_start_matches('-'))
+        });
+        self.hidden = hidden.collect();
         self
     }
 
@@ -122,17 +126,6 @@ impl FlagChanges {
         FlagChanges {
             removed_variables: removed.cloned().collect(),
             ..self
-        }
-    }
-
-    /// Returns a note on the added flags, or a note that nothing has changed.
-    pub(crate) fn routine_note(&self) -> Option<String> {
-        if *self == FlagChanges::default() {
-            Some("both releases have the same flags, variables and defaults".to_owned())
-        } else if self.added.is_empty() {
-            None
-        } else {
-            Some(format!("flags added: {}", self.added.join(", ")))
         }
     }
 }
@@ -166,7 +159,7 @@ mod tests {
     #[test]
     fn changes_are_found_across_both_help_templates() {
         let changes = FlagChanges::between(&parse(OLD_HELP), &parse(NEW_HELP));
-        assert_eq!(changes.routine_note().unwrap(), "flags added: --new");
+        assert_eq!(changes.added, ["--new"]);
         assert_eq!(changes.removed, ["--gone"]);
         assert_eq!(
             serde_json::json!(changes.changed_defaults),

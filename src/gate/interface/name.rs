@@ -93,8 +93,16 @@ impl ChangeName {
         }
     }
 
+    pub(in crate::gate) fn kind(&self) -> ChangeKind {
+        self.kind
+    }
+
+    pub(in crate::gate) fn subject(&self) -> &str {
+        &self.subject
+    }
+
     /// Returns whether this is the name of a change, in any letter case.
-    pub(super) fn is(&self, kind: ChangeKind, subject: &str) -> bool {
+    pub(in crate::gate) fn is(&self, kind: ChangeKind, subject: &str) -> bool {
         self.kind == kind && self.subject.eq_ignore_ascii_case(subject)
     }
 

@@ -1,9 +1,12 @@
 //! The gate's report, which lists the checks and their outcomes for each target.
 
+pub(super) mod change_rows;
+mod coverage;
 #[cfg(test)]
 pub(super) mod examples;
 pub(super) mod overall_status;
 mod report_notes;
+pub(super) mod rollup_config;
 pub(super) mod sequencing_periods;
 pub(super) mod unmatched_names;
 pub(super) mod verdict;
@@ -16,9 +19,10 @@ use std::time::Duration;
 use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 use serde::Serialize;
 
+use self::rollup_config::RollupConfig;
 use self::verdict::{Blocker, BlockerKind};
 use super::boot_or_upgrade::{Job, Upgrade};
-use super::checks::{CheckKind, PlannedCheck, UntestedCheck};
+use super::checks::{CheckKind, PlannedCheck, Side, UntestedCheck};
 use super::image::Image;
 use super::interface::conductor_help::FlagChanges;
 use super::interface::{AcceptedNames, Change, ChangeName};
@@ -28,7 +32,7 @@ use super::state_copy::sample_block::SampleBlock;
 use super::state_copy::{StateCopy, describe_finding};
 use super::target::Target;
 use super::timeline::{CheckStart, TimelineEvent};
-use crate::payload::{Head, Version};
+use crate::payload::{Head, Release, ReleaseChanges, Version};
 use crate::report::junit;
 use crate::text::one_line;
 
@@ -174,6 +178,13 @@ impl BootedImage {
         if let Some(checksum) = &self.program_sha256 {
             details.push(format!("SHA-256 of the program: {checksum}"));
         }
+        details.extend(self.run_details());
+        details
+    }
+
+    /// Returns the lines that say how the image was run.
+    pub(crate) fn run_details(&self) -> Vec<String> {
+        let mut details = Vec::new();
         if let Some(user) = &self.user {
             details.push(format!("user: {user}"));
         }
@@ -234,10 +245,17 @@ pub struct TargetReport {
     /// The error that kept the checks from finishing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// The time at which the job began.
+    pub(crate) start_time: jiff::Timestamp,
     /// The total duration of the job.
     pub seconds: f64,
     /// The checks, in a fixed order. No check after a failed one has a result.
     pub checks: Vec<Check>,
+    /// The number of checks that the job has without `--checks` and `--no-rollback`.
+    pub(crate) full_check_count: usize,
+    /// The names of the checks that only `--stack real` or `--soak` would have added.
+    #[serde(skip)]
+    pub(super) opt_in_checks: Vec<String>,
     /// The events of all servers, oldest first. If two clusters ran at the same time, these are the
     /// events of the first.
     pub timeline: Vec<TimelineEvent>,
@@ -257,6 +275,9 @@ pub struct TargetReport {
     /// The cause of the failure, if a check failed or a change is breaking.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) fault: Option<Fault>,
+    /// The release that has failed a check of an upgrade, unless both releases were running.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) failed_release: Option<Side>,
     /// The checks that the options left out, and those that the state or the release cannot
     /// support.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -270,6 +291,15 @@ pub struct TargetReport {
     /// The changes of the interface. Those that are warnings are also in `warnings`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) changes: Vec<Change>,
+    /// What the table of releases knows about the two versions of an upgrade.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) known_changes: Option<ReleaseChanges>,
+    /// Whether the job runs op-conductor, and not Raft alone.
+    #[serde(skip)]
+    pub(crate) has_conductor: bool,
+    /// The flags and variables that the user's settings give the tested release.
+    #[serde(skip)]
+    pub(super) setting_names: Vec<String>,
     /// The names that the user has accepted.
     #[serde(skip)]
     pub(super) accepted: AcceptedNames,
@@ -285,6 +315,9 @@ pub struct TargetReport {
     /// The settings files, with that of the old release first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) settings_files: Vec<SettingsFile>,
+    /// The user's rollup configuration.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) rollup_config: Option<RollupConfig>,
     /// The sentences that say which targets were tested in place of the images of the settings.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) image_notes: Vec<String>,
@@ -356,23 +389,31 @@ impl TargetReport {
             outcome: Status::Unknown,
             blockers: Vec::new(),
             reason: None,
+            start_time: jiff::Timestamp::now(),
             seconds: 0.0,
             checks: Vec::new(),
+            full_check_count: 0,
+            opt_in_checks: Vec::new(),
             timeline: Vec::new(),
             second_timeline: Vec::new(),
             check_starts: Vec::new(),
             logs: None,
             kept: None,
             fault: None,
+            failed_release: None,
             not_tested: Vec::new(),
             warnings: Vec::new(),
             flag_changes: None,
             changes: Vec::new(),
+            known_changes: find_known_changes(job.targets().into_iter().map(Target::release)),
+            has_conductor: job.initial_target().has_conductor(),
+            setting_names: Vec::new(),
             accepted: AcceptedNames::default(),
             unmatched_names: Vec::new(),
             absent_capabilities: BTreeSet::new(),
             hidden_flags: BTreeSet::new(),
             settings_files: Vec::new(),
+            rollup_config: None,
             image_notes: Vec::new(),
             untested_parts: Vec::new(),
             applied_settings: Vec::new(),
@@ -407,18 +448,27 @@ impl TargetReport {
 
     /// Returns whether the upgrade to the new release passed, whatever the result of the rollback.
     pub fn upgrade_passed(&self) -> bool {
-        let rollback_start = self
-            .checks
-            .iter()
-            .position(|check| check.kind == CheckKind::Rollback);
-        let forward = &self.checks[..rollback_start.unwrap_or(self.checks.len())];
-        let has_problem = forward
-            .iter()
-            .any(|check| check.kind != CheckKind::CleanUp && check.is_decisive());
+        let has_problem = !self.has_reached_rollback()
+            && self
+                .decisive_check()
+                .is_some_and(|check| check.kind != CheckKind::CleanUp);
         let is_blocked = [BlockerKind::BreakingChange, BlockerKind::Warning]
             .into_iter()
             .any(|kind| !self.blockers_of(kind).is_empty());
         self.upgrade.is_some() && !has_problem && !is_blocked
+    }
+
+    /// Records which release has failed a check, if the job is an upgrade and none is recorded yet.
+    pub(super) fn record_failed_release(&mut self, side: Side) {
+        if self.upgrade.is_some() {
+            self.failed_release.get_or_insert(side);
+        }
+    }
+
+    /// Returns whether all checks before the rollback have ended without a problem.
+    pub(crate) fn has_reached_rollback(&self) -> bool {
+        let mut reached = self.reached_checks().iter();
+        reached.any(|check| check.kind == CheckKind::Rollback)
     }
 
     /// Returns the check that failed or was inconclusive.
@@ -494,6 +544,16 @@ impl TargetReport {
     fn failed_case(&self, name: &str, reason: &str) -> TestCase {
         let status = TestCaseStatus::non_success(NonSuccessKind::Failure);
         junit::test_case(&self.target, name, status, &one_line(reason))
+    }
+}
+
+/// Returns what the table knows about the `releases` of a job, if the job is an upgrade.
+pub(super) fn find_known_changes(
+    releases: impl Iterator<Item = Option<Release>>,
+) -> Option<ReleaseChanges> {
+    match Vec::from_iter(releases)[..] {
+        [Some(from), Some(to)] => ReleaseChanges::between(from, to).ok(),
+        _ => None,
     }
 }
 

@@ -1,28 +1,39 @@
-//! The notes of a target's report, which say how to interpret its checks.
+//! The notes of a target's report, which say how its checks were run.
 
-use std::collections::BTreeMap;
-
+use super::change_rows::{ChangeRow, RowKind};
 use super::{FirstBlock, Status, TargetReport};
 use crate::gate::checks::SNAPSHOT_FLAGS;
-use crate::gate::interface::ChangeStatus;
-use crate::gate::interface::conductor_help::FlagChanges;
-use crate::gate::settings::IgnoreReason;
 use crate::gate::state_copy::host_backups::BackupUse;
 use crate::payload::Head;
 
 impl TargetReport {
-    /// Returns notes that help to interpret the checks.
+    /// Returns notes that help to interpret the checks: what changes, what was not tested, and how
+    /// the test was run.
     pub fn notes(&self) -> Vec<String> {
-        let mut notes = Vec::from_iter(self.describe_not_tested());
-        notes.extend(self.important_notes());
+        self.notes_except(|_| false)
+    }
+
+    /// Returns the [notes](Self::notes) without the changes that `is_omitted` selects.
+    pub(crate) fn notes_except(&self, is_omitted: fn(&ChangeRow) -> bool) -> Vec<String> {
+        let mut notes = Vec::new();
+        for row in self.change_rows() {
+            // The blockers and the warnings have these changes.
+            if !matches!(row.kind, RowKind::Breaking | RowKind::Warning) && !is_omitted(&row) {
+                notes.push(row.to_line());
+            }
+        }
+        for item in self.untested_items() {
+            notes.push(format!("not tested: {item}"));
+        }
+        notes.extend(self.backup_use.iter().map(BackupUse::to_string));
+        notes.extend(self.test_notes());
         notes.extend(self.routine_notes());
         notes
     }
 
-    /// Returns the notes that can change the decision to deploy a release.
-    pub(crate) fn important_notes(&self) -> Vec<String> {
+    /// Returns the notes on what was tested that can change the decision to deploy a release.
+    pub(crate) fn test_notes(&self) -> Vec<String> {
         let mut notes = Vec::new();
-        notes.extend(self.backup_use.iter().map(BackupUse::to_string));
         if self.first_block == Some(FirstBlock::SuppliedByGate) && self.outcome == Status::Passed {
             notes.push(
                 "gate started the servers paused, and supplied the first block. Your cluster \
@@ -39,7 +50,6 @@ impl TargetReport {
         }
         notes.extend(self.built_with.clone());
         notes.extend_from_slice(&self.image_notes);
-        notes.extend_from_slice(&self.untested_parts);
         for image in &self.images {
             if let Some(error) = &image.registry_error {
                 notes.push(format!(
@@ -50,11 +60,6 @@ impl TargetReport {
             }
         }
         notes.extend(self.known_limit.map(str::to_owned));
-        notes.extend(self.explain_changes(&[
-            ChangeStatus::Accepted,
-            ChangeStatus::Upstream,
-            ChangeStatus::Unaffected,
-        ]));
         if !self.unmatched_names.is_empty() {
             let names = Vec::from_iter(self.unmatched_names.iter().map(ToString::to_string));
             notes.push(format!(
@@ -62,21 +67,6 @@ impl TargetReport {
                 names.join(", ")
             ));
         }
-        if !self.absent_capabilities.is_empty() {
-            let names = Vec::from_iter(self.absent_capabilities.iter().copied());
-            notes.push(format!(
-                "the tested release lacks these optional features: {}",
-                names.join(", ")
-            ));
-        }
-        if !self.hidden_flags.is_empty() {
-            let flags = Vec::from_iter(self.hidden_flags.iter().map(String::as_str));
-            notes.push(format!(
-                "flags accepted, but hidden from --help and possibly deprecated: {}",
-                flags.join(", ")
-            ));
-        }
-        notes.extend(self.ignored_settings_notes(|reason| !reason.is_routine()));
         notes
     }
 
@@ -89,16 +79,7 @@ impl TargetReport {
                  chain"
             ));
         }
-        notes.extend(
-            self.flag_changes
-                .as_ref()
-                .and_then(FlagChanges::routine_note),
-        );
-        notes.extend(self.explain_changes(&[ChangeStatus::Unconfirmed, ChangeStatus::Added]));
         notes.extend(self.settings_notes());
-        if let Some(version) = self.block_version {
-            notes.push(format!("block version: {version}"));
-        }
         let has_used_snapshot_flags = self.checks.iter().any(|check| {
             check.kind.overrides_snapshot_settings() && check.outcome != Status::Skipped
         });
@@ -108,58 +89,7 @@ impl TargetReport {
                 SNAPSHOT_FLAGS.join(" ")
             ));
         }
-        if self.outcome == Status::Passed
-            && let Some(seconds) = self.observed_seconds
-        {
-            notes.push(format!(
-                "observed for up to {seconds} s per start; use --soak for longer"
-            ));
-        }
         notes
-    }
-
-    /// Describes each change that has one of the `statuses`.
-    pub(in crate::gate) fn explain_changes(&self, statuses: &[ChangeStatus]) -> Vec<String> {
-        self.changes
-            .iter()
-            .filter(|change| statuses.contains(&change.status))
-            .map(|change| change.explain(&self.accepted))
-            .collect()
-    }
-
-    /// Names the checks that did not run in one line, grouped by their reason.
-    pub(crate) fn describe_not_tested(&self) -> Option<String> {
-        let mut names_by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-        for check in &self.not_tested {
-            names_by_reason
-                .entry(&check.reason)
-                .or_default()
-                .push(&check.name);
-        }
-        if names_by_reason.is_empty() {
-            return None;
-        }
-        let groups: Vec<String> = names_by_reason
-            .iter()
-            .map(|(reason, names)| format!("{} ({reason})", names.join(", ")))
-            .collect();
-        Some(format!("not tested: {}", groups.join("; ")))
-    }
-
-    /// Lists the ignored settings, in one note for each reason that `is_selected` accepts.
-    fn ignored_settings_notes(&self, is_selected: fn(IgnoreReason) -> bool) -> Vec<String> {
-        let mut ignored_by_reason: BTreeMap<_, Vec<&str>> = BTreeMap::new();
-        for setting in &self.ignored_settings {
-            ignored_by_reason
-                .entry(setting.reason)
-                .or_default()
-                .push(&setting.name);
-        }
-        ignored_by_reason
-            .into_iter()
-            .filter(|(reason, _)| is_selected(*reason))
-            .map(|(reason, names)| format!("settings ignored ({reason}): {}", names.join(", ")))
-            .collect()
     }
 
     /// Returns the routine notes on which of the user's settings were applied and which were not.
@@ -182,7 +112,11 @@ impl TargetReport {
                 flags.join(" ")
             ));
         }
-        notes.extend(self.ignored_settings_notes(IgnoreReason::is_routine));
+        for (reason, names) in self.ignored_settings_by_reason() {
+            if reason.is_routine() {
+                notes.push(format!("settings ignored ({reason}): {}", names.join(", ")));
+            }
+        }
         if !self.ignored_lines.is_empty() {
             notes.push(format!(
                 "lines ignored (no op-conductor setting): {}",

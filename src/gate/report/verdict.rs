@@ -101,8 +101,11 @@ impl TargetReport {
             .first()
             .map_or(Status::Passed, |blocker| blocker.kind.outcome());
         self.blockers = blockers;
-        let change_warnings = self.explain_changes(&[ChangeStatus::Warning]);
-        self.warnings.extend(change_warnings);
+        for change in &self.changes {
+            if change.status == ChangeStatus::Warning {
+                self.warnings.push(change.explain(&self.accepted));
+            }
+        }
         self
     }
 

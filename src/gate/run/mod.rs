@@ -16,8 +16,8 @@ use tokio::time::Instant;
 
 use super::boot_or_upgrade::Job;
 use super::checks::{
-    CheckContext, CheckError, CheckKind, Plan, PlannedCheck, UntestedCheck, assign_to_clusters,
-    check_state, has_large_state,
+    CheckContext, CheckError, CheckKind, Plan, PlannedCheck, Side, UntestedCheck,
+    assign_to_clusters, check_state, has_large_state,
 };
 use super::cluster::conductor_cluster::ConductorCluster;
 use super::cluster::conductor_image::ConductorImage;
@@ -27,11 +27,13 @@ use super::docker::labels::Retention;
 use super::docker::network::Network;
 use super::image::Image;
 use super::interface::conductor_help::FlagChanges;
-use super::interface::{
-    AcceptedNames, Change, ChangeName, ChangeStatus, Observations, compare_flags, review,
-};
+use super::interface::{AcceptedNames, ChangeName, Observations, compare_flags, review};
 use super::options::{GateOptions, Stack};
-use super::report::{BootedImage, Check, Fault, FirstBlock, Status, TargetReport};
+use super::report::change_rows::ChangeRow;
+use super::report::rollup_config::RollupConfig;
+use super::report::{
+    BootedImage, Check, Fault, FirstBlock, Status, TargetReport, find_known_changes,
+};
 use super::settings::{Interface, Phase, ReleaseSettings, Selection, Settings, select};
 use super::stack::TestChain;
 use super::state_copy::StateCopy;
@@ -138,7 +140,7 @@ pub async fn run<'a>(
     };
     let default_observer = Observer {
         on_check: &|check, count| progress(&describe_check(job, check, count)),
-        on_breaking_change: &|change| progress(&change.announce(job)),
+        on_change: &|change| progress(&format!("{job}: {}", change.to_line())),
         on_interim_report: &|_| (),
     };
     let observer = observer.unwrap_or(default_observer);
@@ -146,6 +148,8 @@ pub async fn run<'a>(
     let start = Instant::now();
     let plan = Plan::new(job, options, state.nodes.len());
     let observations = Mutex::default();
+    let mut report = TargetReport::new(job, state);
+    report.record_plan(&plan);
     let mut runner = Runner {
         state: state.for_sample(SampleBlock::for_job(job)),
         job,
@@ -154,12 +158,11 @@ pub async fn run<'a>(
         settings: &settings,
         progress,
         observer,
-        report: TargetReport::new(job, state),
+        report,
         pending: plan.checks.into(),
         observations: &observations,
         start,
     };
-    runner.report.not_tested = plan.omitted;
     runner.report.accepted = accepted.clone();
     runner.record_settings_files();
     runner.record_settings(&select(&settings, &[]));
@@ -192,6 +195,7 @@ pub(crate) fn report_before_start(
     let mut report = TargetReport::new(job, state);
     report.reason = Some(INTERRUPTED.to_owned());
     let plan = Plan::new(job, options, state.nodes.len());
+    report.record_plan(&plan);
     conclude(report, plan.checks.into(), options)
 }
 
@@ -213,8 +217,8 @@ impl fmt::Display for CheckCount {
 pub(crate) struct Observer<'a> {
     /// Receives each check as soon as it has finished.
     pub on_check: &'a (dyn Fn(&Check, CheckCount) + Sync),
-    /// Receives each breaking change that is known before the checks start.
-    pub on_breaking_change: &'a (dyn Fn(&Change) + Sync),
+    /// Receives each change that is known before the checks start.
+    pub on_change: &'a (dyn Fn(&ChangeRow) + Sync),
     /// Receives the report that applies if the job is interrupted before its next result.
     pub on_interim_report: &'a (dyn Fn(TargetReport) + Sync),
 }
@@ -282,10 +286,8 @@ impl Runner<'_> {
         self.record_programs(&programs);
         self.apply_settings(&mut programs);
         self.publish_interim_report();
-        for change in &self.report.changes {
-            if change.status == ChangeStatus::Breaking {
-                (self.observer.on_breaking_change)(change);
-            }
+        for change in self.report.change_rows() {
+            (self.observer.on_change)(&change);
         }
         if let Some(failure) = find_start_obstacle(self.settings, self.job, &programs) {
             return self.record_start_failure(&failure, seconds_since(self.start));
@@ -409,6 +411,10 @@ impl Runner<'_> {
     /// Adds the settings files to the report, with what the gate supplies or leaves out.
     fn record_settings_files(&mut self) {
         let report = &mut self.report;
+        if let Some(newest) = self.settings.last() {
+            report.setting_names = newest.names();
+            report.rollup_config = newest.rollup.as_deref().map(RollupConfig::identify);
+        }
         for settings in self.settings {
             add_missing(&mut report.settings_files, settings.source.clone());
             add_missing(&mut report.changes, settings.accepted_untested.clone());
@@ -444,6 +450,8 @@ impl Runner<'_> {
             .iter()
             .map(|program| BootedImage::new(&program.image, program.version.clone()))
             .collect();
+        self.report.known_changes =
+            find_known_changes(programs.iter().map(|program| program.release));
         self.report.hidden_flags = programs
             .iter()
             .flat_map(|program| &program.hidden_flags)
@@ -644,7 +652,22 @@ impl Runner<'_> {
     /// Records that the check `boot` has failed after `seconds`.
     fn record_start_failure(&mut self, failure: &StartFailure, seconds: f64) -> Result<(), Error> {
         let result = Err(CheckError::Failed(failure.explain(self.job, self.settings)));
+        let side = if failure.index == 0 {
+            Side::Old
+        } else {
+            Side::New
+        };
+        self.report.record_failed_release(side);
         self.record(FinishedCheck { result, seconds })
+    }
+
+    /// Records the release that is to blame for the failure of a check, if only one can be.
+    fn blame_release(&mut self, kind: CheckKind) {
+        // Before this check of the old release, the new one must load a large state.
+        let has_run_both = kind == CheckKind::OldSnapshot && has_large_state(self.state);
+        if !has_run_both && let Some(side) = kind.tested_side() {
+            self.report.record_failed_release(side);
+        }
     }
 
     /// Adds the warnings and the events of a cluster to the report, and its logs after a problem.
@@ -724,6 +747,9 @@ impl Runner<'_> {
                 is_warning,
                 ..Check::new(planned, outcome, detail, seconds)
             };
+            if self.report.fault == Some(Fault::Release) {
+                self.blame_release(planned.kind);
+            }
             if outcome == Status::Skipped {
                 self.report.not_tested.push(UntestedCheck {
                     name: planned.to_string(),

@@ -318,6 +318,13 @@ impl Settings {
         }
     }
 
+    /// Returns the flags and the variables that the user has set, as they are spelled.
+    pub(super) fn names(&self) -> Vec<String> {
+        let in_file = self.all_settings().map(|setting| setting.name.clone());
+        let verbatim = self.verbatim.iter().map(|flag| format!("--{}", flag.name));
+        in_file.chain(verbatim).collect()
+    }
+
     /// Returns the settings of all servers, including those that others override.
     fn all_settings(&self) -> impl Iterator<Item = &Setting> {
         self.servers.iter().flat_map(|server| &server.settings)

@@ -36,7 +36,7 @@ pub(crate) enum IgnoreReason {
 
 impl IgnoreReason {
     /// Returns whether another value is tested in place of the setting.
-    pub(in crate::gate) fn is_routine(self) -> bool {
+    pub(crate) fn is_routine(self) -> bool {
         matches!(self, IgnoreReason::SetByGate | IgnoreReason::Overridden)
     }
 }

@@ -63,18 +63,16 @@ impl fmt::Display for BackupUse {
         match &self.method {
             Method::Unchanged => write!(
                 f,
-                "the test uses {backup}, because it holds a quorum; to test a later backup of one \
-                 server, pass its path"
+                "the test uses {backup}, because it has more servers; to test a later backup of \
+                 one server, pass its path"
             ),
-            Method::Copied { server } => write!(
-                f,
-                "no current backup holds a quorum, so every server starts on a copy of the state \
-                 of {server} from {backup}"
-            ),
+            Method::Copied { server } => {
+                write!(f, "every server starts on a copy of the state of {server}")
+            }
             Method::Generated { server } => write!(
                 f,
-                "no backup holds a quorum or a server that can lead, so every server starts on new \
-                 state with a copy of the members and the unsafe head of {server} from {backup}"
+                "every server starts on new state with the members and the unsafe head of \
+                 {server}, which has not run yet"
             ),
         }
     }

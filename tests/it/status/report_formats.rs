@@ -171,3 +171,29 @@ fn every_format_of_gate_has_the_version_and_the_age_of_the_backup() {
     let json = run_with_reports(dir, "gate state --json").json();
     assert!(json["backup_created"].is_null(), "{json:#}");
 }
+
+#[test]
+fn backup_of_one_server_causes_no_alarm_about_the_quorum() {
+    use crate::fixtures::command_line::run_line;
+
+    let dir = temp_dir();
+    let dir = dir.path();
+    create_test_cluster(dir);
+    run_line(dir, "backup state/a hosts --archive").expect_exit(0);
+
+    let output = run_with_reports(dir, "verify hosts --format github").expect_exit(0);
+    assert_eq!(output.stdout, "");
+    for name in ["report.xml", "report.html"] {
+        let report = fs::read_to_string(dir.join(name)).unwrap();
+        assert!(!report.contains("No leader"), "{report}");
+    }
+
+    if cfg!(feature = "gate") {
+        for format in ["text", "github", "markdown"] {
+            let output = run_with_reports(dir, &format!("gate hosts --format {format}"));
+            let page = fs::read_to_string(dir.join("report.html")).unwrap();
+            assert!(page.contains("a copy of the state of a"), "{page}");
+            assert!(!(page + &output.stdout).contains("quorum"), "{format}");
+        }
+    }
+}

@@ -7,15 +7,18 @@ use super::{github, html, junit, markdown, text};
 use crate::cli::render::verbosity::Verbosity;
 use crate::cluster::{ClusterSpec, SpecText};
 use crate::gate::ExampleResult::{
-    FailedCheck, FailedRollback, IgnoredSigterm, IgnoredVariable, InconclusiveCheck,
-    InconsistentState, RemovedMetric, SkippedCheck, Warning,
+    FailedCheck, FailedOldBoot, FailedRollback, IgnoredSigterm, IgnoredVariable, InconclusiveCheck,
+    InconsistentState, OmittedCheck, RemovedMetric, SkippedCheck, UpstreamChanges, Warning,
 };
 use crate::gate::{ExampleResult, Job, SampleBlock, StateCopy, Status, TargetReport};
 use crate::plan::Plan;
 
 /// The results of a job, and the exit status by default and with `--fail-on warning`.
-const CASES: [(&[ExampleResult], u8, u8); 14] = [
+const CASES: [(&[ExampleResult], u8, u8); 17] = [
     (&[], 0, 0),
+    (&[OmittedCheck], 0, 0),
+    (&[UpstreamChanges], 0, 0),
+    (&[FailedOldBoot], 1, 1),
     (&[Warning], 0, 1),
     (&[SkippedCheck], 0, 1),
     (&[IgnoredSigterm], 0, 1),
@@ -42,6 +45,11 @@ fn boot() -> Job {
 
 fn upgrade() -> Job {
     Job::Upgrade("fork:old..fork:new".parse().unwrap())
+}
+
+/// Returns an upgrade between releases that the table describes.
+fn known_upgrade() -> Job {
+    Job::Upgrade("v0.9.4..v0.9.9".parse().unwrap())
 }
 
 fn outcome<'a>(copy: &'a StateCopy, reports: &'a [TargetReport]) -> GateOutcome<'a> {
@@ -136,6 +144,8 @@ fn headline_says_what_failed() {
         (boot(), &[InconsistentState]),
         (boot(), &[IgnoredVariable]),
         (boot(), &[SkippedCheck, Warning]),
+        (boot(), &[InconclusiveCheck]),
+        (upgrade(), &[FailedOldBoot]),
         (upgrade(), &[FailedCheck]),
         (upgrade(), &[FailedRollback]),
         (upgrade(), &[RemovedMetric, IgnoredVariable]),
@@ -148,7 +158,9 @@ fn headline_says_what_failed() {
     FAILED: the sample cluster is inconsistent, so the test of fork:new was not completed (check members)
     FAILED: fork:new has a breaking change: env:PORT
     FAILED: fork:new ran the checks, but with warnings (--fail-on warning): a server starts paused (and 1 more)
-    FAILED: the rolling upgrade from fork:old to fork:new fails the check transfer
+    INCOMPLETE: fork:new could not be tested: Docker hangs
+    FAILED: the old release fork:old fails the check boot, so the upgrade to fork:new was not tested
+    FAILED: the new release fork:new fails the check transfer, in the upgrade from fork:old
     FAILED: the rollback from fork:new to fork:old fails the check rollback
     FAILED: the rolling upgrade from fork:old to fork:new has 2 breaking changes: metric:up and env:PORT
     ");
@@ -201,4 +213,114 @@ fn reports_name_the_network_or_else_the_state() {
     ] {
         assert!(output.contains("chain-a"), "{output}");
     }
+}
+
+#[test]
+fn headline_counts_the_checks_only_if_some_were_left_out() {
+    let copy = sample_state();
+    let mut headlines = String::new();
+    for results in [&[][..], &[OmittedCheck], &[OmittedCheck, SkippedCheck]] {
+        let reports = [TargetReport::example(&boot(), &copy, results, false)];
+        headlines += &(outcome(&copy, &reports).headline() + "\n");
+    }
+    insta::assert_snapshot!(headlines, @r"
+    OK: fork:new accepts the sample cluster
+    OK: fork:new accepts the sample cluster (only 1 of 2 checks)
+    WARNING: fork:new accepts the sample cluster (only 1 of 3 checks; quorum not tested)
+    ");
+}
+
+#[test]
+fn headline_omits_a_reason_that_is_too_long_for_it() {
+    let copy = sample_state();
+    let mut report = TargetReport::example(&boot(), &copy, &[InconclusiveCheck], false);
+    report.blockers[0].description = "output of a build ".repeat(20);
+    let reports = [report];
+    let outcome = outcome(&copy, &reports);
+    assert!(!outcome.headline().contains("output"));
+    assert!(text::render(&outcome, Verbosity::Normal).contains("Docker hangs"));
+}
+
+/// Returns the report of a passed upgrade from v0.9.4 to v0.9.9, with a fixed date.
+fn upgrade_report(copy: &StateCopy, results: &[ExampleResult]) -> TargetReport {
+    let mut report = TargetReport::example(&known_upgrade(), copy, results, false);
+    report.start_time = jiff::Timestamp::UNIX_EPOCH;
+    report
+}
+
+#[test]
+fn text_of_an_upgrade_says_what_was_tested_and_what_changes() {
+    let copy = sample_state();
+    let reports = [upgrade_report(&copy, &[UpstreamChanges, OmittedCheck])];
+    let text = text::render(&outcome(&copy, &reports), Verbosity::Normal);
+    insta::assert_snapshot!(text.replace(env!("CARGO_PKG_VERSION"), "VERSION"));
+}
+
+#[test]
+fn text_html_and_markdown_have_the_same_three_parts() {
+    let copy = sample_state();
+    let reports = [upgrade_report(&copy, &[UpstreamChanges, OmittedCheck])];
+    let outcome = outcome(&copy, &reports);
+    for output in [
+        text::render(&outcome, Verbosity::Normal),
+        markdown::render(&outcome),
+        html::render(&outcome),
+    ] {
+        let output = Vec::from_iter(output.split_whitespace()).join(" ");
+        let positions = [
+            "passed, including the rollback",
+            "What was tested",
+            "1970-01-01",
+            "chain id 901",
+            "e3b0c44298fc1c14",
+            "simulated",
+            "1 of 2 passed",
+            "What changes",
+            "Your settings use OP_CONDUCTOR_ROLLUP_CONFIG",
+            "op_conductor_rpc_server_requests_total",
+            "--override.interop",
+            "subscribers of flashblocks",
+            "1 March 2027",
+            "What would prevent a rollback to v0.9.4",
+            "What was not tested",
+            "vote (omitted by",
+        ]
+        .map(|part| output.find(part).expect(part));
+        assert!(positions.is_sorted(), "{output}");
+    }
+    for markup in [markdown::render(&outcome), html::render(&outcome)] {
+        assert!(markup.contains("&lt;settings"), "{markup}");
+    }
+}
+
+#[test]
+fn removed_metrics_are_annotated_however_many_warnings_there_are() {
+    let copy = sample_state();
+    let reports = [upgrade_report(
+        &copy,
+        &[UpstreamChanges, Warning, Warning, Warning, Warning],
+    )];
+    let annotations = github::annotations(&outcome(&copy, &reports));
+    let second = annotations.lines().nth(1).unwrap();
+    assert!(second.starts_with("::notice"), "{annotations}");
+    assert_eq!(second.matches("op_conductor_rpc_server_").count(), 5);
+}
+
+#[test]
+fn flags_that_the_run_has_compared_replace_those_of_the_table() {
+    let copy = sample_state();
+    for (results, lists_the_flag) in [(&[][..], true), (&[UpstreamChanges], false)] {
+        let rows = upgrade_report(&copy, results).change_rows();
+        let mut descriptions = rows.iter().map(|row| &row.description);
+        let is_listed = descriptions.any(|text| text.contains("--rpc.http-body-limit-mb"));
+        assert_eq!(is_listed, lists_the_flag, "{rows:#?}");
+    }
+}
+
+#[test]
+fn upgrade_between_unknown_versions_claims_nothing_about_the_stored_format() {
+    let copy = sample_state();
+    let reports = [TargetReport::example(&upgrade(), &copy, &[], false)];
+    let markdown = markdown::render(&outcome(&copy, &reports));
+    assert!(markdown.contains("has no data") && !markdown.contains("Unchanged"));
 }

@@ -3,61 +3,31 @@
 use std::fmt::Write;
 
 use super::outcome::GateOutcome;
-use crate::cli::render::github::render_annotations;
-use crate::gate::Status;
+use crate::cli::render::github::{Annotation, render_annotations};
+use crate::gate::{ChangeRow, Status, TargetReport};
 use crate::report::Severity;
 use crate::text::one_line;
 
 /// Returns the annotations, most important first, because GitHub shows only a few.
 pub(super) fn annotations(outcome: &GateOutcome<'_>) -> String {
-    let mut annotations = Vec::new();
-    for report in outcome.reports {
-        for blocker in &report.blockers {
-            annotations.push((
-                Severity::Error,
-                format!("{} {}", report.target, blocker.name),
-                one_line(&report.explain_blocker(blocker)),
-            ));
-        }
-        for check in report.untested_checks() {
-            let title = format!("{} {}", report.target, check.name);
-            annotations.push((
-                Severity::Warning,
-                title,
-                format!("skipped: {}", one_line(&check.detail)),
-            ));
-        }
-        for warning in &report.warnings {
-            annotations.push((Severity::Warning, report.target.clone(), one_line(warning)));
-        }
-        annotations.extend(
-            report
-                .notes()
-                .into_iter()
-                .map(|note| (Severity::Note, report.target.clone(), one_line(&note))),
-        );
-    }
+    let severity = if outcome.status() == Status::Passed {
+        Severity::Note
+    } else {
+        Severity::Error
+    };
+    let verdict = one_line(&outcome.verdict_sentence());
+    let mut annotations = vec![(severity, "gate".to_owned(), verdict)];
+    annotations.extend(outcome.reports.iter().flat_map(blockers));
+    annotations.extend(outcome.reports.iter().flat_map(removed_metrics));
+    annotations.extend(outcome.reports.iter().flat_map(warnings));
     for warning in &outcome.copy.warnings {
         let title = format!("{} {}", warning.id, warning.place)
             .trim_end()
             .to_owned();
         annotations.push((Severity::Warning, title, one_line(&warning.message)));
     }
-    annotations.sort_by_key(|(severity, _, _)| std::cmp::Reverse(*severity));
+    annotations.extend(outcome.reports.iter().flat_map(notes));
 
-    let severity = if outcome.status() == Status::Passed {
-        Severity::Note
-    } else {
-        Severity::Error
-    };
-    annotations.insert(
-        0,
-        (
-            severity,
-            "gate".to_owned(),
-            one_line(&outcome.verdict_sentence()),
-        ),
-    );
     let mut text = format!(
         "{}{}\n",
         render_annotations(annotations),
@@ -67,6 +37,44 @@ pub(super) fn annotations(outcome: &GateOutcome<'_>) -> String {
         _ = writeln!(text, "Next: {command}");
     }
     text
+}
+
+fn blockers(report: &TargetReport) -> impl Iterator<Item = Annotation> {
+    report.blockers.iter().map(|blocker| {
+        let title = format!("{} {}", report.target, blocker.name);
+        let reason = one_line(&report.explain_blocker(blocker));
+        (Severity::Error, title, reason)
+    })
+}
+
+/// Returns the notes about metrics that upstream has removed. They precede the warnings, because
+/// nothing else will tell the user that an alert has gone silent.
+fn removed_metrics(report: &TargetReport) -> impl Iterator<Item = Annotation> {
+    let rows = report.change_rows().into_iter();
+    rows.filter(ChangeRow::silences_alerts)
+        .map(|row| note(report, &row.to_line()))
+}
+
+fn warnings(report: &TargetReport) -> Vec<Annotation> {
+    let mut annotations = Vec::new();
+    for check in report.untested_checks() {
+        let title = format!("{} {}", report.target, check.name);
+        let reason = format!("skipped: {}", one_line(&check.detail));
+        annotations.push((Severity::Warning, title, reason));
+    }
+    for warning in &report.warnings {
+        annotations.push((Severity::Warning, report.target.clone(), one_line(warning)));
+    }
+    annotations
+}
+
+fn notes(report: &TargetReport) -> impl Iterator<Item = Annotation> {
+    let notes = report.notes_except(ChangeRow::silences_alerts).into_iter();
+    notes.map(|text| note(report, &text))
+}
+
+fn note(report: &TargetReport, text: &str) -> Annotation {
+    (Severity::Note, report.target.clone(), one_line(text))
 }
 
 /// Returns the outputs for later steps of the job.

@@ -1,13 +1,17 @@
-//! The HTML report of `gate`: the reasons for a failure, and then the checks and the timelines of
-//! each target.
+//! The HTML report of `gate`: the reasons for a failure, and then the three parts, the checks and the
+//! timelines of each target.
 
 use std::fmt::Write;
 
 use super::outcome::GateOutcome;
-use super::text::{describe_warning, status_symbol};
+use super::parts::{
+    CHANGES_HEADER, CHANGES_TITLE, Field, ReportParts, TESTED_TITLE, UNTESTED_TITLE,
+    describe_warning,
+};
+use super::text::status_symbol;
 use super::timeline_svg::write_timeline;
 use crate::cli::render::html::{self, escape, preformatted, table};
-use crate::gate::{Check, CheckStart, ClusterRole, Status, TargetReport};
+use crate::gate::{ChangeRow, Check, CheckStart, ClusterRole, RowKind, Status, TargetReport};
 
 /// Renders the complete HTML page.
 pub(super) fn render(outcome: &GateOutcome<'_>) -> String {
@@ -19,13 +23,15 @@ pub(super) fn render(outcome: &GateOutcome<'_>) -> String {
             escape(&command)
         );
     }
-    body += &summary_list(outcome);
+    for warning in &outcome.copy.warnings {
+        body += &warning_box(&describe_warning(warning));
+    }
     if outcome.reports.len() > 1 {
         body += &target_index(outcome.reports);
     }
     body += "</header>\n<main>\n";
     for (number, report) in outcome.reports.iter().enumerate() {
-        write_target(&mut body, number, report);
+        write_target(&mut body, outcome, number, report);
     }
     html::page("gate", outcome.exit_verdict(), &outcome.headline(), &body)
 }
@@ -55,28 +61,11 @@ fn blocker_box(report: &TargetReport) -> String {
     markup + "</div>\n"
 }
 
-/// Renders the tested state as a definition list.
-fn summary_list(outcome: &GateOutcome<'_>) -> String {
-    let copy = outcome.copy;
-    let servers: Vec<String> = copy
-        .members
-        .servers
-        .iter()
-        .map(|server| format!("{} ({})", server.id, server.suffrage))
-        .collect();
-    let mut fields = vec![("State", outcome.tested_state.to_string())];
-    fields.extend(copy.network.clone().map(|name| ("Network", name)));
-    fields.extend(outcome.backup_age.map(|age| ("Backup", age.to_string())));
-    fields.push(("Servers", servers.join(", ")));
-    for warning in &copy.warnings {
-        fields.push(("Warning", describe_warning(warning)));
-    }
-
-    let mut list = "<dl>\n".to_owned();
-    for (name, text) in fields {
-        _ = writeln!(list, "<dt>{name}</dt><dd>{}</dd>", escape(&text));
-    }
-    list + "</dl>\n"
+fn warning_box(text: &str) -> String {
+    format!(
+        "<div class=\"blockers unknown\"><p>{}</p></div>\n",
+        escape(text)
+    )
 }
 
 /// Renders a table that links to the section of each target.
@@ -95,25 +84,112 @@ fn target_index(reports: &[TargetReport]) -> String {
     table(["Target", "Outcome", "Seconds"], rows)
 }
 
-/// Appends the section of one target, with its checks, notes, timelines and container logs.
-fn write_target(body: &mut String, number: usize, report: &TargetReport) {
-    let title = format!(
-        "{} {} <small>{:.1} s</small>",
-        badge(report.outcome),
-        escape(&report.target),
-        report.seconds
-    );
-    _ = writeln!(body, "<section id=\"target-{number}\">\n<h2>{title}</h2>");
-    for image in &report.images {
-        _ = writeln!(body, "<p>Image: {}</p>", escape(&image.describe()));
+/// Appends the section of one target.
+fn write_target(
+    body: &mut String,
+    outcome: &GateOutcome<'_>,
+    number: usize,
+    report: &TargetReport,
+) {
+    _ = writeln!(body, "<section id=\"target-{number}\">");
+    let mut heading = "h2";
+    if outcome.reports.len() > 1 {
+        let target = escape(&report.target);
+        _ = writeln!(body, "<h2>{} {target}</h2>", badge(report.outcome));
+        heading = "h3";
     }
     for warning in &report.warnings {
-        _ = writeln!(body, "<p>Warning: {}</p>", escape(warning));
+        *body += &warning_box(&format!("Warning: {warning}"));
     }
+
+    let parts = ReportParts::new(outcome, report);
+    let sections = [
+        (TESTED_TITLE, field_list(&parts.tested)),
+        (CHANGES_TITLE, changes(&parts)),
+        (UNTESTED_TITLE, list(&parts.untested)),
+        ("Checks", checks(report)),
+    ];
+    for (title, markup) in sections {
+        if !markup.is_empty() {
+            _ = write!(body, "<{heading}>{title}</{heading}>\n{markup}");
+        }
+    }
+    *body += "</section>\n";
+}
+
+/// Renders the part about changes.
+fn changes(parts: &ReportParts) -> String {
+    let mut markup = String::new();
+    if !parts.changes.is_empty() {
+        let table = table(CHANGES_HEADER, parts.changes.iter().map(change_cells));
+        _ = writeln!(markup, "<div class=\"changes\">{table}</div>");
+    }
+    _ = writeln!(markup, "<p>{}</p>", prose(&parts.change_remarks.join(" ")));
+    markup += &field_list(&parts.release_facts);
+    if let Some(Field { label, lines }) = &parts.rollback_obstacles {
+        _ = write!(markup, "<p>{}:</p>\n{}", escape(label), list(lines));
+    }
+    markup
+}
+
+/// Renders the cells of a change. The label of one that calls for action is bold.
+fn change_cells(row: &ChangeRow) -> [String; 3] {
+    let label = row.kind.label();
+    let label = match row.kind {
+        RowKind::Breaking => format!("<b class=\"failed\">{label}</b>"),
+        _ if row.needs_attention() => format!("<b class=\"unknown\">{label}</b>"),
+        _ => label.to_owned(),
+    };
+    [
+        label,
+        row.source.label().to_owned(),
+        prose(&row.description),
+    ]
+}
+
+fn field_list(fields: &[Field]) -> String {
+    if fields.is_empty() {
+        return String::new();
+    }
+    let mut markup = "<dl>\n".to_owned();
+    for Field { label, lines } in fields {
+        let text = Vec::from_iter(lines.iter().map(|line| prose(line))).join("<br>");
+        _ = writeln!(markup, "<dt>{}</dt><dd>{text}</dd>", escape(label));
+    }
+    markup + "</dl>\n"
+}
+
+fn list(items: &[String]) -> String {
+    if items.is_empty() {
+        return String::new();
+    }
+    let items = items
+        .iter()
+        .map(|item| format!("<li>{}</li>\n", prose(item)));
+    format!("<ul>\n{}</ul>\n", String::from_iter(items))
+}
+
+/// Escapes `text`, and keeps a browser from breaking a line at the dashes of a flag.
+fn prose(text: &str) -> String {
+    let escaped = escape(text);
+    let words = escaped.split(' ').map(|word| {
+        if word.starts_with("--") {
+            format!("<span class=\"flag\">{word}</span>")
+        } else {
+            word.to_owned()
+        }
+    });
+    Vec::from_iter(words).join(" ")
+}
+
+/// Renders the checks up to the one that ended the run, the routine notes, the timelines and the
+/// container logs.
+fn checks(report: &TargetReport) -> String {
+    let mut body = String::new();
     if report.outcome != Status::Passed && report.decisive_check().is_none() {
         body.push_str("<p>No check has failed. The reasons are at the top of the page.</p>\n");
     }
-    let rows = report.checks.iter().map(|check| {
+    let rows = report.reached_checks().iter().map(|check| {
         [
             escape(&check.name),
             describe_clusters(report, check),
@@ -122,13 +198,13 @@ fn write_target(body: &mut String, number: usize, report: &TargetReport) {
             escape(&check.detail),
         ]
     });
-    *body += &table(["Check", "Cluster", "Outcome", "Seconds", "Detail"], rows);
-    for note in report.notes() {
+    body += &table(["Check", "Cluster", "Outcome", "Seconds", "Detail"], rows);
+    for note in report.routine_notes() {
         _ = writeln!(body, "<p>Note: {}</p>", escape(&note));
     }
     if !report.timeline.is_empty() || !report.second_timeline.is_empty() {
         body.push_str("<details><summary>Timelines</summary>\n");
-        write_timelines(body, report);
+        write_timelines(&mut body, report);
         body.push_str("</details>\n");
     }
     if let Some(logs) = &report.logs {
@@ -138,7 +214,7 @@ fn write_target(body: &mut String, number: usize, report: &TargetReport) {
             preformatted(logs)
         );
     }
-    *body += "</section>\n";
+    body
 }
 
 /// Appends the timeline of each cluster, with the checks that began on it.

@@ -10,6 +10,7 @@ mod html;
 mod junit;
 mod markdown;
 mod outcome;
+mod parts;
 mod progress;
 mod reports;
 mod settings_files;
@@ -589,7 +590,7 @@ impl Options {
                 let target = job.to_string();
                 let observer = Observer {
                     on_check: &|check, count| progress.report_check(&target, check, count),
-                    on_breaking_change: &|change| progress.report_breaking_change(&target, change),
+                    on_change: &|change| progress.report_change(&target, change),
                     on_interim_report: &|report| run.set_report(index, report),
                 };
                 let options = gate::RunOptions {

@@ -9,12 +9,16 @@ use crate::cli::failure::Verdict;
 use crate::cli::render::json::gate::GateOutput;
 use crate::cli::render::text::ResultWord;
 use crate::gate::{
-    Blocker, BlockerKind, CheckKind, Fault, FirstBlock, StateCopy, Status, Target, TargetReport,
-    Upgrade, overall_status,
+    Blocker, BlockerKind, CheckKind, Fault, FirstBlock, Side, StateCopy, Status, Target,
+    TargetReport, Upgrade, overall_status,
 };
 
 /// The number of breaking changes that a headline names.
 const MAX_NAMED_CHANGES: usize = 3;
+
+/// The length up to which a headline has the reason why a target could not be tested. A longer
+/// reason is the output of a program, such as a failed build.
+const MAX_HEADLINE_REASON_LEN: usize = 240;
 
 /// The state that was tested, and the report of each target.
 #[derive(Debug, Clone, Copy)]
@@ -138,10 +142,18 @@ impl GateOutcome<'_> {
                 };
                 (clause, format!(": {}", name_changes(blockers)))
             }
-            BlockerKind::InconclusiveCheck => (
+            BlockerKind::InconclusiveCheck if detail == CauseDetail::Reason => (
                 format!("{subject} could not be tested on {}", self.describe_state()),
-                format!(" (check {})", first.name),
+                String::new(),
             ),
+            BlockerKind::InconclusiveCheck => {
+                let cause = if is_cause_in_headline(report) {
+                    format!(": {}", first.description)
+                } else {
+                    format!(", because the check {} was inconclusive", first.name)
+                };
+                (format!("{subject} could not be tested"), cause)
+            }
             BlockerKind::Warning => {
                 let mut cause = format!(": {}", first.description);
                 if blockers.len() > 1 {
@@ -202,7 +214,22 @@ impl GateOutcome<'_> {
         } else if ended_at_state_check(report) {
             format!("{subject} cannot read the blocks of {state}")
         } else if let Some(upgrade) = &report.upgrade
-            && report.upgrade_passed()
+            && let Some(release) = report.failed_release
+        {
+            let [old, new] = [&upgrade.from, &upgrade.to].map(ToString::to_string);
+            let [old, new] = [short_name(&old), short_name(&new)];
+            let name = &check.name;
+            match release {
+                Side::Old => format!(
+                    "the old release {old} fails the check {name}, so the upgrade to {new} was not \
+                     tested"
+                ),
+                Side::New => format!(
+                    "the new release {new} fails the check {name}, in the upgrade from {old}"
+                ),
+            }
+        } else if let Some(upgrade) = &report.upgrade
+            && report.has_reached_rollback()
         {
             let direction = describe_direction(&upgrade.to, &upgrade.from);
             format!("the rollback {direction} fails the check {}", check.name)
@@ -263,6 +290,14 @@ impl GateOutcome<'_> {
     }
 }
 
+/// Returns whether the headline has the entire reason why `report` is inconclusive.
+pub(super) fn is_cause_in_headline(report: &TargetReport) -> bool {
+    report.blockers.first().is_some_and(|blocker| {
+        blocker.kind == BlockerKind::InconclusiveCheck
+            && blocker.description.len() <= MAX_HEADLINE_REASON_LEN
+    })
+}
+
 /// Names the upgrade of `report`, or else the targets `names`, without the state. A reader would
 /// suspect the state if the failure of a release mentioned it.
 fn describe_subject(report: &TargetReport, names: &[&str]) -> String {
@@ -303,6 +338,7 @@ fn have_same_result(first: &TargetReport, second: &TargetReport) -> bool {
         && second.upgrade.is_none()
         && first.blockers == second.blockers
         && first.first_block == second.first_block
+        && describe_check_count(first) == describe_check_count(second)
         && first
             .untested_checks()
             .map(|check| check.kind)
@@ -334,10 +370,26 @@ fn describe_coverage(report: &TargetReport) -> String {
         .untested_checks()
         .map(|check| check.name.as_ref())
         .collect();
+    let mut gaps = Vec::from_iter(describe_check_count(report));
     if !untested.is_empty() {
-        text += &format!(" ({} not tested)", join_names(&untested));
+        gaps.push(format!("{} not tested", join_names(&untested)));
+    }
+    if !gaps.is_empty() {
+        text += &format!(" ({})", gaps.join("; "));
     }
     text
+}
+
+/// Counts the checks of a target that has passed, if the options have left out some.
+fn describe_check_count(report: &TargetReport) -> Option<String> {
+    if report.outcome != Status::Passed || !report.is_partial() {
+        return None;
+    }
+    let passed = report.count_checks(Status::Passed);
+    Some(format!(
+        "only {passed} of {} checks",
+        report.full_check_count
+    ))
 }
 
 /// Joins names as `a, b and c`. Unlike a list of server ids, the list is never abridged.

@@ -7,7 +7,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use super::Format;
 use crate::cli::render::output::notice;
-use crate::gate::{Change, Check, CheckCount};
+use crate::gate::{ChangeRow, Check, CheckCount};
 use crate::text::one_line;
 
 /// Prints the progress of a run.
@@ -55,9 +55,9 @@ impl ProgressPrinter {
         ));
     }
 
-    /// Reports a breaking change in a line that stays on the terminal.
-    pub(super) fn report_breaking_change(&self, target: &str, change: &Change) {
-        let line = change.announce(&target);
+    /// Reports a change in a line that stays on the terminal.
+    pub(super) fn report_change(&self, target: &str, change: &ChangeRow) {
+        let line = format!("{target}: {}", change.to_line());
         match &self.spinner {
             Some(spinner) => spinner.suspend(|| notice(format_args!("{line}"))),
             None => self.report_step(&line),
