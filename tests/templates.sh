@@ -151,7 +151,7 @@ echo "workflow of a fork: fine"
 # The workflow for a pull request renders both versions of the files. Without Docker, gate still names the upgrade that it would test.
 cache=$scratch/upgrade-cache
 mkdir -p "$cache" "$scratch/deployment/deploy/kubernetes"
-printf '#!/bin/sh\ncat "$2/rendered.yaml"\n' >"$scratch/stubs/kubectl"
+printf '#!/bin/sh\ncat deploy/kubernetes/rendered.yaml\n' >"$scratch/stubs/kubectl"
 chmod +x "$scratch/stubs/kubectl"
 git init --quiet "$scratch/deployment"
 for tag in old new; do
