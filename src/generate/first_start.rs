@@ -16,7 +16,7 @@ use super::stored_role::{StoredRole, stored_role};
 use crate::host::Processes;
 use crate::payload::Head;
 use crate::raft::Configuration;
-use crate::report::{Finding, FindingId};
+use crate::report::{Finding, FindingId, is_allowed};
 use crate::state::Node;
 use crate::text::one_line;
 
@@ -27,8 +27,9 @@ stop sequencing, and generate the state again with the latest block of the highe
 op-conductor on all hosts; (2) continue only if `verify DIR` reports on every host that the state \
 has not been used yet; (3) on every host, move cluster.json and the server's directory out of the \
 storage directory; (4) repeat the first start, with the same flags and the same block on all hosts. \
-To discard the later blocks instead, roll those clients back to the stored block (`explain \"Roll \
-back an execution client\"`)";
+If any server's state has been used, run `recover plan` with the state of all hosts instead. To \
+discard the later blocks, roll those clients back to the stored block (`explain \"Roll back an \
+execution client\"`), and remove any later block from --unsafe-head";
 
 /// Returns the unsafe head of `node` if it is the initial leader of a generated cluster that has not
 /// held its first election.
@@ -40,24 +41,44 @@ pub(crate) fn head_of_first_election(node: &Node) -> Option<Head> {
 }
 
 /// Compares the [`head_of_first_election`] of `node` with the clients, and returns the warnings.
+/// `saved_head` is the block that the file of the unsafe head has by now.
 ///
 /// # Errors
-/// Refuses the start if the chain is running, or if a client has a block that `head` discards.
+/// Refuses the start if the chain is running, or if a client or that file has a block that `head`
+/// discards.
 pub(crate) fn check_postponed_start(
     node: &Node,
     head: &Head,
+    saved_head: Option<&Head>,
     options: &HeadOptions<'_>,
 ) -> Result<Vec<Finding>, Error> {
     let members = node.members().map(|entry| entry.configuration);
-    check_stored_head(&members.unwrap_or_default(), &node.id, head, options).map_err(|error| {
-        Error::Unfit {
-            reason: format!(
-                "server {} must not start, because {error}",
-                one_line(&node.id)
-            ),
-            hint: POSTPONED_START_HINT,
-        }
-    })
+    let warnings = check_stored_head(&members.unwrap_or_default(), &node.id, head, options)
+        .map_err(|error| refuse_start(node, &error.to_string()))?;
+
+    // The client from which the block was saved may not answer this host.
+    let code = FindingId::RestoreLosesEntries.code();
+    if let Some(saved) = saved_head
+        && saved.number > head.number
+        && !is_allowed(options.allow, code)
+    {
+        let reason = format!(
+            "its unsafe head is block {}, but the file of --unsafe-head has block {} ({code})",
+            head.number, saved.number
+        );
+        return Err(refuse_start(node, &reason));
+    }
+    Ok(warnings)
+}
+
+fn refuse_start(node: &Node, reason: &str) -> Error {
+    Error::Unfit {
+        reason: format!(
+            "server {} must not start, because {reason}",
+            one_line(&node.id)
+        ),
+        hint: POSTPONED_START_HINT,
+    }
 }
 
 /// Checks that the server `id` in `root` can start for the first time on this host. It can if its

@@ -9,24 +9,40 @@ const BLOCK_101_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors
 
 #[test]
 fn unused_state_without_the_block_is_kept_with_a_warning() {
-    for first_flags in [&["--unsafe-head", V3_PAYLOAD_PATH][..], &[]] {
+    for (id, first_flags) in [("b", &["--unsafe-head", V3_PAYLOAD_PATH][..]), ("a", &[])] {
         let volume = Volume::new();
         volume.generate(first_flags);
         let files = read_files(&volume.data());
-        assert_eq!(volume.start_json("a", first_flags)["notes"], json!([]));
+        assert_eq!(volume.start_json(id, first_flags)["notes"], json!([]));
 
-        let output = volume.start_json("a", &["--first-start", "--unsafe-head", BLOCK_101_PATH]);
+        let output = volume.start_json(id, &["--first-start", "--unsafe-head", BLOCK_101_PATH]);
         assert_eq!(output["outcome"], "kept");
         assert!(
             output["notes"].to_string().contains("block 101"),
             "{output}"
         );
         volume
-            .start("a", &["--quiet", "--unsafe-head", BLOCK_101_PATH])
+            .start(id, &["--quiet", "--unsafe-head", BLOCK_101_PATH])
             .expect_exit(0)
             .expect_in_stderr("block 101");
         assert!(read_files(&volume.data()) == files);
     }
+}
+
+#[test]
+fn initial_leader_does_not_start_behind_the_file_even_if_no_client_answers() {
+    let volume = Volume::new();
+    volume.generate(&["--unsafe-head", V3_PAYLOAD_PATH]);
+    volume
+        .start("a", &["--unsafe-head", BLOCK_101_PATH])
+        .expect_exit(1)
+        .expect_in_stderr("GUARD-004");
+
+    let ahead = Volume::new();
+    ahead.generate(&["--unsafe-head", BLOCK_101_PATH]);
+    ahead
+        .start("a", &["--unsafe-head", V3_PAYLOAD_PATH])
+        .expect_exit(0);
 }
 
 #[test]

@@ -18,8 +18,8 @@ use crate::clients::ClientAddress;
 use crate::cluster::{ClusterSpec, check_id};
 use crate::durable::Root;
 use crate::generate::{
-    self, ClusterSearch, ClusterSearchError, EmptyServer, EmptyServerDecision, ExistingState,
-    HeadOptions, PeerLocations, check_first_start, inspect_existing_state,
+    self, ChangedInput, ClusterSearch, ClusterSearchError, EmptyServer, EmptyServerDecision,
+    ExistingState, HeadOptions, PeerLocations, check_first_start, inspect_existing_state,
 };
 use crate::head::Endpoint;
 use crate::payload::Head;
@@ -91,9 +91,9 @@ impl Options {
                 if node.is_freshly_generated() {
                     check_first_start(id, members, &self.output_dir)?;
                 }
-                let warnings = self.compare_stored_head(&node, spec, op_nodes)?;
-                report_findings(&warnings);
                 let changed = generate::find_changed_inputs(&node, spec, || self.head_to_compare());
+                let warnings = self.compare_stored_head(&node, spec, op_nodes, &changed)?;
+                report_findings(&warnings);
                 if let Some(warning) = text::changed_inputs_warning(&changed) {
                     error_if_quiet(format_args!("warning: {warning}"));
                 }
@@ -150,13 +150,14 @@ impl Options {
         }
     }
 
-    /// Compares the head of `node` with the clients if that server is about to hold the cluster's
-    /// first election, and returns the warnings.
+    /// Compares the head of `node` with the clients and the `changed` inputs if that server is about
+    /// to hold the cluster's first election, and returns the warnings.
     fn compare_stored_head(
         &self,
         node: &Node,
         spec: &ClusterSpec,
         op_nodes: &[ClientAddress],
+        changed: &[ChangedInput],
     ) -> Result<Vec<Finding>, Failure> {
         let Some(head) = generate::head_of_first_election(node) else {
             return Ok(Vec::new());
@@ -164,7 +165,11 @@ impl Options {
         let clients = self.list_clients(spec, op_nodes)?;
         let mut options = HeadOptions::new(&clients);
         options.allow = &self.allow;
-        let result = generate::check_postponed_start(node, &head, &options);
+        let saved_head = changed.iter().find_map(|input| match input {
+            ChangedInput::UnsafeHead(saved) => Some(saved),
+            ChangedInput::Members => None,
+        });
+        let result = generate::check_postponed_start(node, &head, saved_head, &options);
 
         // A running op-conductor may have started the chain while the clients were queried.
         if result.is_err()
