@@ -2,7 +2,8 @@
 //! for each chain.
 //!
 //! A directory may also have backups of its own, which are left over from before that layout, and must
-//! not hide later ones. A subdirectory to which retired backups were moved does not count.
+//! not hide later ones. A subdirectory to which retired backups were moved does not count. One
+//! with a later but corrupt backup does, because that backup still shows that later blocks exist.
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
@@ -54,17 +55,18 @@ pub(crate) fn find_backup_subdirs(path: &Path) -> Vec<PathBuf> {
     Vec::new()
 }
 
-/// Returns whether `entry` has a later date than all `others`. The backup of a retired host may have
-/// one too, so it does not count if it is known to have earlier blocks of the same chain.
+/// Returns whether `entry` is later than all `others`. On one chain, the blocks decide, because the
+/// backup of a retired host may have the latest date.
 fn is_later_than_all(entry: &CatalogEntry, others: &[CatalogEntry]) -> bool {
-    let mut dated = others.iter().filter(|other| !other.is_from_future);
-    if dated.any(|other| other.date() >= entry.date()) {
-        return false;
-    }
     let leading = most_advanced(others, |other| other.advancement(None));
-    let reached = leading.and_then(|leading| leading.leading_position(None));
-    let heads = entry.leading_position(None).zip(reached);
-    !heads.is_some_and(|(own, reached)| own < reached && own.may_share_chain_with(reached))
+    if let Some(reached) = leading.and_then(|leading| leading.leading_position(None))
+        && let Some(own) = entry.leading_position(None)
+        && own.may_share_chain_with(reached)
+    {
+        return own > reached;
+    }
+    let mut dated = others.iter().filter(|other| !other.is_from_future);
+    dated.all(|other| other.date() < entry.date())
 }
 
 fn find_below(path: &Path, depth: u32) -> Vec<PathBuf> {

@@ -47,6 +47,20 @@ fn earlier_backups_in_the_parent_do_not_hide_a_subdirectory() {
 }
 
 #[test]
+fn new_backup_of_a_retired_host_in_the_parent_does_not_hide_later_blocks() {
+    let mut uploads = Uploads::new();
+    let mut site = uploads.start("one", &["a", "b", "c"], -100);
+    uploads.add_all(&mut site, -52);
+    let retired = site.recover_at("two");
+    uploads.add_all(&mut site, -4);
+    move_last(&uploads, "current");
+    uploads.add(-2, &retired);
+
+    let output = uploads.dir.run("restore backups new --yes").expect_exit(2);
+    assert!(output.text().contains("backups/current"), "{output}");
+}
+
+#[test]
 fn earlier_and_retired_backups_in_a_subdirectory_are_ignored() {
     let mut uploads = Uploads::new();
     let mut site = uploads.start("one", &["a", "b", "c"], -100);
