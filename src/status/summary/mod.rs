@@ -27,6 +27,9 @@ use super::timeline::DEFAULT_BLOCK_TIME;
 use super::versions::ReportedVersion;
 use crate::payload::Hash;
 
+/// The time by which the next block may be late when a watch ends. In the middle of a watch, a later
+/// block shows that a delay was no halt, but at its end none can.
+const MAX_FINAL_DELAY: Duration = Duration::from_millis(2500);
 const MAX_SERVERS: usize = 64;
 const MAX_LISTED_LEADERS: usize = 10;
 const MAX_LISTED_EVENTS: usize = 200;
@@ -200,7 +203,9 @@ impl WatchSummary {
     /// Returns the conclusion. As in a single check, the chain is halted if it has no new block for
     /// longer than a block time and a `failover`.
     pub(crate) fn outcome(&self, failover: Duration) -> Outcome {
-        let max_stall = self.chain.block_time.unwrap_or(DEFAULT_BLOCK_TIME) + failover;
+        let block_time = self.chain.block_time.unwrap_or(DEFAULT_BLOCK_TIME);
+        let max_stall = block_time + failover;
+        let is_block_overdue = self.timing.head_age > block_time + MAX_FINAL_DELAY;
         let longest_stall = self.timing.longest_stall;
         let has_passed = self
             .last_check
@@ -221,7 +226,7 @@ impl WatchSummary {
             Outcome::Gaps
         } else if !self.blocks.are_all_kept() {
             Outcome::BlocksUnchecked
-        } else if self.timing.longest_possible_stall > max_stall {
+        } else if self.timing.longest_possible_stall > max_stall || is_block_overdue {
             Outcome::HaltPossible
         } else if !has_passed || self.unconfirmed_problem.is_some() {
             Outcome::EndedWithProblem

@@ -59,6 +59,12 @@ fn pause_of_a_failover_is_no_halt() {
 }
 
 #[test]
+fn same_pause_at_the_end_may_be_a_halt() {
+    let watch = Watch::default().healthy([1, 1, 2, 2, 2, 2, 2, 2]);
+    assert_eq!(watch.outcome(), Outcome::HaltPossible);
+}
+
+#[test]
 fn halt_counts_although_no_check_has_reported_it() {
     let watch = Watch::default().healthy([1]).healthy([2; 9]).healthy([7]);
     assert_eq!(watch.outcome(), Outcome::Halted);

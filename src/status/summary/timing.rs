@@ -52,6 +52,8 @@ pub(crate) struct BlockTiming {
     pub longest_stall: Option<Stall>,
     /// The upper bound for that time.
     pub longest_possible_stall: Duration,
+    /// The time since the latest head was first seen.
+    pub head_age: Duration,
 }
 
 impl BlockTiming {
@@ -64,6 +66,7 @@ impl BlockTiming {
                 end: sample.end,
             };
             self.head = Some((head, arrival));
+            self.head_age = Duration::ZERO;
         }
         self.last_sample = sample;
         self.sample_count += 1;
@@ -96,6 +99,9 @@ impl BlockTiming {
         self.longest_sample_distance = self.longest_sample_distance.max(unseen.duration());
         if unseen.duration() > MAX_SAMPLE_DISTANCE {
             self.gaps.push(unseen);
+        }
+        if let Some((_, arrival)) = self.head {
+            self.head_age = now.saturating_sub(arrival.end);
         }
         let earliest_arrival = self.head.map(|(_, arrival)| arrival.start);
         let possible = now.saturating_sub(earliest_arrival.unwrap_or_default());
