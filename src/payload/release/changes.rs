@@ -366,22 +366,22 @@ impl ReleasePair {
             {
                 let names = Vec::from_iter([flag.name].into_iter().chain(flag.alternative));
                 obstacles.push(format!(
-                    "Settings without {}. {} needs such a flag or its variable.",
-                    with_dashes(&names).join(" or "),
+                    "Removing {} from the settings, because {} needs one of them.",
+                    with_dashes(&names).join(" and "),
                     older.name
                 ));
             }
         }
         if !added_flags.is_empty() {
             obstacles.push(format!(
-                "A flag that {} lacks: {}. It ignores the variable of such a flag.",
+                "Passing a flag that {} lacks: {}. Its variable does no harm.",
                 older.name,
                 with_dashes(&added_flags).join(", ")
             ));
         }
         // Raft rejects a heartbeat timeout above the election timeout, whose default is 1 s.
         if added_flags.contains(&"raft.election-timeout") {
-            obstacles.push("A value above 1s for --raft.heartbeat-timeout.".to_owned());
+            obstacles.push("Setting --raft.heartbeat-timeout to more than 1s.".to_owned());
         }
         let strict = Fault::RejectsUnknownRollupFields;
         if older.has_fault(strict) && !newer.has_fault(strict) {
