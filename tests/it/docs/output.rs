@@ -582,7 +582,7 @@ fn host_with_two_chains(guide: &Document) -> (Host, Vec<SimulatedCluster>) {
         let dir = host.path("chains").join(chain);
         fs::create_dir_all(&dir).unwrap();
         fs::write(dir.join("head.json"), BLOCK_101).unwrap();
-        let settings = "OP_CONDUCTOR_RAFT_TRAILING_LOGS=20480\n";
+        let settings = include_str!("../../../deploy/systemd/op-conductor.env");
         fs::write(dir.join("settings.env"), settings).unwrap();
     }
     fs::write(host.path("config.toml"), config).unwrap();

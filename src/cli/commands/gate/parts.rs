@@ -261,7 +261,7 @@ fn count_checks(report: &TargetReport) -> String {
     let mut text = format!("{passed} of {} passed", report.full_check_count);
     match report.decisive_check() {
         Some(check) if check.outcome == Status::Failed => {
-            text += &format!(", and {} failed", check.name)
+            text += &format!(", and {} failed", check.name);
         }
         Some(check) => text += &format!(", and {} was inconclusive", check.name),
         None => {}
