@@ -191,6 +191,8 @@ mod tests {
             program_sha256: None,
             working_dir: String::new(),
             search_path: None,
+            volumes: Vec::new(),
+            own_variables: Vec::new(),
             entry_point: vec!["/main".to_owned()],
             command_prefix: Vec::new(),
             user: Default::default(),

@@ -41,6 +41,10 @@ pub struct Image {
     pub(super) working_dir: String,
     /// The `PATH` of the containers, unless they get the engine's default.
     pub(super) search_path: Option<String>,
+    /// The paths that the image declares as volumes.
+    pub(super) volumes: Vec<String>,
+    /// The names of the variables that the image sets.
+    pub(super) own_variables: Vec<String>,
     /// The user that the image's containers run as.
     pub(super) user: User,
     /// Whether the image's containers have a read-only root file system.
@@ -198,6 +202,12 @@ async fn inspect(docker: &Docker, name: &str) -> Result<Image, Error> {
         command_prefix: config.cmd.unwrap_or_default(),
         working_dir: config.working_dir.unwrap_or_default(),
         search_path: search_path.map(str::to_owned),
+        volumes: config.volumes.unwrap_or_default(),
+        own_variables: Vec::from_iter(
+            variables
+                .iter()
+                .filter_map(|variable| Some(variable.split_once('=')?.0.to_owned())),
+        ),
         user: User(config.user.unwrap_or_default()),
         is_read_only: false,
         variables: Vec::new(),

@@ -34,7 +34,9 @@ use super::report::rollup_config::RollupConfig;
 use super::report::{
     BootedImage, Check, Fault, FirstBlock, Status, TargetReport, find_known_changes,
 };
-use super::settings::{Interface, Phase, ReleaseSettings, Selection, Settings, select};
+use super::settings::{
+    Interface, Phase, ReleaseSettings, Selection, Settings, clear_addresses, select,
+};
 use super::stack::TestChain;
 use super::state_copy::StateCopy;
 use super::timeline::{CheckStart, ClusterRole, longest_uptime, record_removal};
@@ -519,7 +521,8 @@ impl Runner<'_> {
             self.report
                 .overridden_settings
                 .extend(settings.overridden(last_phase));
-            program.image.variables.clone_from(&settings.variables);
+            let cleared = clear_addresses(&program.image.own_variables);
+            program.image.variables = [cleared, settings.variables.clone()].concat();
             program.settings = settings;
             if let Some(rollup) = &self.settings[index].rollup {
                 program.rollup_config.clone_from(rollup);

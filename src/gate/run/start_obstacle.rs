@@ -52,14 +52,12 @@ pub(super) fn find_start_obstacle(
         if program.is_raft_only() {
             continue;
         }
-        let user = &program.image.user;
         let reason = match settings[index].find_rejected_flags(index, &interfaces)[..] {
-            [] if target.has_own_image() || !settings[index].forbids_user(user) => continue,
-            [] => format!(
-                "the image runs as {}, but runAsNonRoot requires a numeric user other than 0. Set \
-                 runAsUser",
-                user.describe(program.uid)
-            ),
+            [] if target.has_own_image() => continue,
+            [] => match find_container_obstacle(settings[index], program) {
+                Some(reason) => reason,
+                None => continue,
+            },
             [flag] => format!("the release has no flag {flag} and would exit on it"),
             ref flags => format!(
                 "the release would exit on each of the flags {}",
@@ -69,6 +67,24 @@ pub(super) fn find_start_obstacle(
         return Some(StartFailure { index, reason });
     }
     None
+}
+
+/// Describes why the container in `settings` cannot run in the image of `program`.
+fn find_container_obstacle(settings: &Settings, program: &ConductorImage) -> Option<String> {
+    let user = &program.image.user;
+    if settings.forbids_user(user) {
+        return Some(format!(
+            "the image runs as {}, but runAsNonRoot requires a numeric user other than 0. Set \
+             runAsUser",
+            user.describe(program.uid)
+        ));
+    }
+    let directory = settings.find_read_only_storage(&program.image.volumes)?;
+    Some(format!(
+        "op-conductor cannot write to {directory}, because the root file system is read-only and no \
+         volume is mounted there. Add the volume. If something outside the file adds it, pass \
+         --no-read-only"
+    ))
 }
 
 /// Returns the likely cause of a failed start, if `program` got no rollup configuration although its

@@ -22,11 +22,12 @@ mod values;
 mod verbatim;
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use serde::Serialize;
 
 pub(crate) use self::deployed_image::ImageError;
-pub(super) use self::names::{ROLLUP_CONFIG_FLAG, variable_for_flag};
+pub(super) use self::names::{ROLLUP_CONFIG_FLAG, clear_addresses, variable_for_flag};
 use self::names::{
     find_flag, is_address, is_in_known_group, is_port, is_switch, option_name, usual_flag,
 };
@@ -230,6 +231,31 @@ impl Settings {
             .flat_map(|server| &server.mount_points)
             .map(String::as_str)
             .collect()
+    }
+
+    /// Returns the storage directory of a container that cannot write to it, because its root file
+    /// system is read-only, and neither the file nor `image_volumes` has a volume for it.
+    pub(super) fn find_read_only_storage(&self, image_volumes: &[String]) -> Option<&str> {
+        for server in self.configured_servers() {
+            let read_only = server.security.read_only.as_ref().and_then(Value::literal);
+            let storage = server.find("raft.storage.dir");
+            let Some(directory) = storage.and_then(|setting| setting.value.literal()) else {
+                continue;
+            };
+            let path = Path::new(directory);
+            let mut volumes = server.mount_points.iter().chain(image_volumes);
+            // A volume may also hold only the server's own subdirectory.
+            let has_volume = volumes
+                .any(|volume| path.starts_with(volume) || Path::new(volume).starts_with(path));
+            if self.is_read_only
+                && read_only.is_some_and(is_yaml_true)
+                && path.is_absolute()
+                && !has_volume
+            {
+                return Some(directory);
+            }
+        }
+        None
     }
 
     /// Returns whether the user has given a settings file, by which some server starts unpaused.

@@ -68,6 +68,23 @@ pub(super) fn is_address(name: &str) -> bool {
     SUFFIXES.iter().any(|suffix| option.ends_with(suffix))
 }
 
+/// Returns an empty assignment for each of an image's `variables` that names a host or a file, so that
+/// the image cannot lead a test server to production. The name of a network leads nowhere.
+pub(in crate::gate) fn clear_addresses(variables: &[String]) -> Vec<String> {
+    let mut assignments = Vec::new();
+    for name in variables
+        .iter()
+        .filter(|name| name.starts_with(VARIABLE_PREFIX))
+    {
+        if find_flag(name)
+            .is_some_and(|flag| flag.role == Role::Address && flag.name != NETWORK_FLAG)
+        {
+            assignments.push(format!("{name}="));
+        }
+    }
+    assignments
+}
+
 /// Returns whether an option is in a group that no other program of a sequencer has.
 pub(super) fn is_unique_to_conductor(name: &str) -> bool {
     let option = option_name(name);

@@ -12,10 +12,24 @@ use std::collections::BTreeSet;
 use super::Settings;
 use super::names::ROLLUP_CONFIG_FLAG;
 use super::parse::Server;
+use super::validation::WILDCARD_ADDRESSES;
 use crate::payload::Flag;
 
 /// The subject of the name that accepts settings without some required flags.
 pub(super) const REQUIRED_FLAGS_SUBJECT: &str = "required-flags";
+
+const ADVERTISED_FLAG: &str = "consensus.advertised";
+
+/// Returns whether `server` listens on all addresses without advertising one, on which Raft exits.
+/// (hashicorp/raft tcp_transport.go `errNotAdvertisable`)
+fn lacks_advertised_address(server: &Server) -> bool {
+    let address = server
+        .find("consensus.addr")
+        .and_then(|setting| setting.value.literal());
+    let advertised = server.find(ADVERTISED_FLAG);
+    address.is_some_and(|address| WILDCARD_ADDRESSES.contains(&address))
+        && advertised.is_none_or(|setting| setting.value.literal() == Some(""))
+}
 
 impl Settings {
     /// Returns the flags that some release requires, and that `server` does not get.
@@ -26,6 +40,9 @@ impl Settings {
             if flag.required_by.is_some() && !names.any(|name| self.sets(server, flag, name)) {
                 missing.push(flag);
             }
+        }
+        if lacks_advertised_address(server) {
+            missing.extend(Flag::find(ADVERTISED_FLAG));
         }
         missing
     }

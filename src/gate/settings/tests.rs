@@ -645,6 +645,44 @@ fn list_and_container_need_the_required_flags_unless_something_else_may_set_them
 }
 
 #[test]
+fn server_on_all_addresses_must_advertise_one() {
+    for (flags, is_complete) in [
+        ("--consensus.addr=0.0.0.0", false),
+        ("--consensus.addr=:: --consensus.advertised=", false),
+        (
+            "--consensus.addr=0.0.0.0 --consensus.advertised=$ADDRESS",
+            true,
+        ),
+        ("--consensus.addr=$HOST", true),
+    ] {
+        let result = read_exactly(&format!("{REQUIRED} {flags}"), &[], "");
+        assert_eq!(result.is_ok(), is_complete, "{flags}");
+    }
+}
+
+#[test]
+fn storage_on_a_read_only_root_needs_a_volume() {
+    for (keys, image_volume, is_writable) in [
+        ("read_only: true", "/logs", false),
+        ("read_only: true, volumes: ['a:/database']", "/logs", false),
+        ("read_only: true", "/data", true),
+        ("read_only: true, volumes: ['a:/data']", "/logs", true),
+        (
+            "read_only: true, volumes: ['a:/data/raft/a']",
+            "/logs",
+            true,
+        ),
+        ("read_only: true, tmpfs: '/data:mode=755'", "/logs", true),
+        ("read_only: false", "/logs", true),
+    ] {
+        let text = format!("services:\n  a: {{command: [--raft.storage.dir=/data/raft], {keys}}}");
+        let settings = parse_settings(&text);
+        let directory = settings.find_read_only_storage(&[image_volume.to_owned()]);
+        assert_eq!(directory.is_none(), is_writable, "{keys}");
+    }
+}
+
+#[test]
 fn rollup_config_is_passed_only_if_every_server_has_it_or_may_have_it() {
     let release = Help::new(&["rollup.config", "network"]);
     for (commands, accept, is_passed) in [
@@ -731,6 +769,7 @@ fn only_the_program_and_the_shell_are_taken_from_a_command() {
             "sh -ec",
         ),
         ("command: bash -c ./start.sh", Program::Unknown, "bash -c"),
+        ("command: /bin/sh /start.sh", Program::Unknown, "/bin/sh -c"),
         (
             "command: tini -g -- op-conductor",
             named("op-conductor"),

@@ -24,7 +24,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use super::names::{is_port, usual_flag};
+use super::names::{ROLLUP_CONFIG_FLAG, is_port, usual_flag};
 use super::parse::{Omission, OmissionKind, Server, Value};
 use super::precedence::{OptionSettings, boolean, have_same_value};
 use super::release_settings::BOOTSTRAP;
@@ -218,12 +218,12 @@ fn find_difference(
     })
 }
 
-/// Describes the required flags that a server lacks, and that the gate would supply. A flag that only
-/// some releases require is an item only once the user has accepted that it is supplied.
+/// Describes the required flags that a server lacks, and that the gate would supply. The rollup
+/// configuration is an item only once the user has accepted that it is supplied.
 fn find_missing_flags(settings: &Settings, server: &Server) -> Option<Untested> {
     let mut missing = settings.missing_flags(server);
     if !settings.accepts_missing_flags {
-        missing.retain(|flag| flag.is_always_required() && !server.has_omissions);
+        missing.retain(|flag| flag.name != ROLLUP_CONFIG_FLAG && !server.has_omissions);
     }
     if missing.is_empty() {
         return None;

@@ -15,7 +15,7 @@ use crate::payload::Flag;
 const MAX_NAME_COUNT: usize = 1000;
 
 /// The addresses with which a listener takes its port on all interfaces.
-const WILDCARD_ADDRESSES: [&str; 3] = ["", "0.0.0.0", "::"];
+pub(super) const WILDCARD_ADDRESSES: [&str; 3] = ["", "0.0.0.0", "::"];
 
 /// A port that a server is known to open.
 struct Socket<'a> {

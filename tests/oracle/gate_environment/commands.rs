@@ -38,7 +38,7 @@ const COMMANDS: [(&str, &[&str]); 10] = [
 
 /// The settings of one server, apart from the interval of its health checks.
 const VARIABLES: &str = "\
-OP_CONDUCTOR_CONSENSUS_ADDR=0.0.0.0
+OP_CONDUCTOR_CONSENSUS_ADDR=127.0.0.1
 OP_CONDUCTOR_CONSENSUS_PORT=50050
 OP_CONDUCTOR_RAFT_SERVER_ID=a
 OP_CONDUCTOR_RAFT_STORAGE_DIR=/data

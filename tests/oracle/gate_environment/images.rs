@@ -110,6 +110,13 @@ fn flags_in_cmd_reach_the_release() {
     );
 }
 
+/// op-conductor would exit, because nothing listens at this address in its container.
+#[test]
+fn address_in_the_environment_of_the_image_is_not_contacted() {
+    let image = TestImage::build(&["ENV OP_CONDUCTOR_ROLLUPBOOST_WS_URL=ws://127.0.0.1:9"]);
+    run_target(&["--target", &image.name], 0);
+}
+
 #[test]
 fn image_with_an_init_program_and_a_named_user_runs_as_that_user() {
     let context = temp_dir();

@@ -77,12 +77,14 @@ pub(super) fn read_service(name: &Node<'_>, service: &Node<'_>) -> Result<Contai
     })
 }
 
-/// Returns the paths at which a service has a volume or a config. The short syntax of a volume is
+/// Returns the paths at which a service has a volume, a tmpfs or a config. The short syntax of a volume is
 /// `[SOURCE:]TARGET[:MODE]`, and the source may begin with a drive letter.
 fn read_mount_points(service: &Node<'_>) -> Vec<String> {
     let mut paths = Vec::new();
-    for key in ["volumes", "configs"] {
-        for mount in service.items_of(key).unwrap_or_default() {
+    for key in ["volumes", "tmpfs", "configs"] {
+        // A single tmpfs needs no list.
+        let single = service.get(key).map(std::slice::from_ref);
+        for mount in service.items_of(key).ok().or(single).unwrap_or_default() {
             let text = mount.get("target").unwrap_or(mount).text();
             let text = interpolate(text.unwrap_or_default());
             let target = text.rsplit(':').find(|part| part.starts_with('/'));

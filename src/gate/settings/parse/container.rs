@@ -192,6 +192,11 @@ impl Container {
             }
             Start::Other(wrapper, arguments) => {
                 invocation.omit(OmissionKind::EntryPoint, wrapper.line);
+                if SHELLS.contains(&last_path_element(&wrapper.text))
+                    && let Some(shell) = wrapper.literal()
+                {
+                    launch.shell = vec![shell, "-c".to_owned()];
+                }
                 let (program, arguments) = find_forwarded_command(arguments);
                 invocation.program = program.cloned();
                 invocation.arguments = arguments.to_vec();

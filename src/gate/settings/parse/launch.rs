@@ -4,7 +4,8 @@
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::gate) struct Launch {
     pub program: Program,
-    /// The shell that runs the container's script, with its options. It is empty without a script.
+    /// The shell that runs the container's script, with the options that make it run a text. It is
+    /// empty without a script.
     pub shell: Vec<String>,
     /// Whether the container's command replaces the image's entry point, instead of following it.
     pub replaces_entry_point: bool,
