@@ -26,6 +26,8 @@ fn invocations(document: &str) -> Vec<Vec<String>> {
     let text = document
         .replace("\\\n", " ")
         .replace("\"$server\"", "sequencer-1")
+        .replace("\"$server=$NEW\"", "sequencer-1=v0.9.9")
+        .replace("\"$NEW\"", "v0.9.9")
         .replace("$chain", "chain-a");
     let code_lines = text.split("```").skip(1).step_by(2).flat_map(str::lines);
 
