@@ -712,10 +712,13 @@ fn unusable_image_or_state_is_reported_with_status_2() {
 
 #[test]
 fn path_of_a_binary_is_not_pulled_as_an_image() {
-    run_gate(&["--upgrade", "v0.9.4../bin/sh"])
+    program_with_docker()
+        .current_dir("/")
+        .args(["gate", "--sample", "--upgrade", "v0.9.4..bin/sh"])
+        .capture()
         .expect_exit(2)
-        .expect_in_stderr("/bin/sh is a file")
-        .expect_in_stderr("build an image");
+        .expect_in_stderr("bin/sh is a file")
+        .expect_in_stderr("./bin/sh");
 }
 
 #[test]

@@ -238,7 +238,10 @@ fn raw_calls_are_advised_only_where_member_has_another_effect() {
     let mut files = Vec::new();
     for (file, source) in read_sources() {
         for message in messages_in(&source) {
-            if methods.iter().any(|method| message.contains(method)) {
+            // The notes of the releases say how a method has changed, and advise no call.
+            if methods.iter().any(|method| message.contains(method))
+                && file != Path::new("src/payload/release/notes.rs")
+            {
                 files.push(file.clone());
             }
         }
