@@ -185,7 +185,9 @@ pub(super) fn gate_tip(argument: &str, argv: &Argv<'_>) -> Option<String> {
     let tip = match argument {
         "--from" | "--to" | "--old" | "--new" => GATE_FORMS,
         "--dry-run" => CHANGES_TIP,
-        "--env-file" | "--settings" => "give op-conductor's settings in --conductor-settings",
+        "--env-file" | "--settings" => {
+            "give op-conductor's settings to `gate --conductor-settings FILE`"
+        }
         "--markdown" => "to write Markdown, pass --format markdown, and append > FILE",
         "--list-versions" | "--list-releases" => {
             "to list the releases, run `op-conductor-init explain reference/compatibility#releases`"

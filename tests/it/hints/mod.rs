@@ -28,16 +28,20 @@ const OTHER_QUOTED_WORDS: &[&str] = &[
     "dmesg",
     "docker",
     "drain",
+    "export",
     "git",
     "helm",
     "jq",
     "just",
     "kill",
+    "kubectl",
     "live",
+    "network",
     "rpc",
     "rsync",
     "set",
     "sha256sum",
+    "ssh",
     "tune2fs",
     "xxd",
 ];
@@ -51,18 +55,21 @@ const OTHER_FLAGS: &[&str] = &[
     "--noproxy",
     "--path",
     "--paused",
+    "--profile",
     "--property",
     "--syncmode",
 ];
 
 /// The starts of literals that only look like advice: a file format's name, syntax descriptions,
-/// and text for other programs.
+/// text for other programs, and statements about op-conductor's flags.
 const NO_ADVICE: &[&str] = &[
     "op-conductor-init recover facts",
     "expected --name",
     "line {line}: expected --flag",
     "FROM golang",
     "kept: docker ps",
+    "Upstream plans to remove",
+    "--rollup-config was not used",
 ];
 
 /// Returns the long flags in `text` that can be flags of this program.

@@ -80,7 +80,11 @@ pub(super) fn deployed_target(flag: SettingsFlag, settings: &Settings) -> Result
     let name_target = "name what to test with --target or --upgrade";
     let hint = match error {
         ImageError::Missing | ImageError::Differs { .. } => name_target.to_owned(),
-        ImageError::Placeholder { .. } | ImageError::Untagged { .. } => format!(
+        ImageError::Untagged { .. } => format!(
+            "add the tag to the file, or pass the output of `kubectl kustomize` if that sets it, or \
+             {name_target}"
+        ),
+        ImageError::Placeholder { .. } => format!(
             "pass the rendered file, such as the output of `kubectl kustomize` or of `docker \
              compose config`, or {name_target}"
         ),
