@@ -1,10 +1,15 @@
 //! Observes the cluster that the user names or, if there is none, the clusters of this host.
 
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
 use super::StatusTimeouts;
 use super::local_host::{LocalCluster, observe_local};
+use super::recorder::Recording;
 use super::remote::observe_targets;
 use super::target::{NamedCluster, RpcTarget};
 use super::watch::CheckRequest;
+use super::watch::HEALTHY_SAMPLE_INTERVAL;
 use crate::host::ConductorProcess;
 use crate::status::observation::Observations;
 
@@ -41,4 +46,31 @@ pub(crate) fn observe_clusters(
     };
     let observations = observe_targets(cluster, locals, own_netns_id, timeouts, request);
     ObservedClusters::Named(Box::new(observations))
+}
+
+/// Sends samples of the named `cluster` to `recording` for as long as `is_needed` returns true, without
+/// checking the cluster.
+pub(crate) fn record_while(
+    cluster: &NamedCluster,
+    timeouts: StatusTimeouts,
+    recording: Recording<'_>,
+    is_needed: impl Fn() -> bool,
+) {
+    while is_needed() {
+        sleep(HEALTHY_SAMPLE_INTERVAL);
+        if !is_needed() {
+            return;
+        }
+        // With a deadline that has passed, the first sample is the only one.
+        let request = CheckRequest {
+            deadline: Some(Instant::now()),
+            reads_versions: false,
+            recording: Some(Recording {
+                lead_time: Duration::ZERO,
+                ..recording
+            }),
+            ..CheckRequest::default()
+        };
+        observe_targets(cluster, &[], None, timeouts, request);
+    }
 }

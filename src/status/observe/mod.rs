@@ -32,7 +32,7 @@ mod watch;
 
 use std::time::Duration;
 
-pub(crate) use clusters::{ObservedClusters, involves_local_host, observe_clusters};
+pub(crate) use clusters::{ObservedClusters, involves_local_host, observe_clusters, record_while};
 pub(crate) use confirmed_urls::ConfirmedUrls;
 pub(crate) use connection::{Candidate, Connection, NoCluster, ServerUrls};
 pub(crate) use durability::{

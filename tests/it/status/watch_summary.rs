@@ -358,6 +358,12 @@ fn each_network_has_its_own_summary_and_the_worst_is_first() {
     assert_eq!(names, ["other", "main"], "{stdout}");
     assert_eq!(stdout.matches("FAILED: the chain halted").count(), 1);
     assert!(watch.read("page.html").contains("status: FAILED</h1>"));
+    // The check of the halted network takes longer than a gap, and the other one is sampled meanwhile.
+    let (_, healthy_summary) = stdout.split_once("Chain: main").unwrap();
+    assert!(
+        healthy_summary.contains("Gaps of the watch: none"),
+        "{stdout}"
+    );
 }
 
 #[test]

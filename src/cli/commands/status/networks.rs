@@ -1,11 +1,13 @@
 //! Checks all networks of a members file side by side.
 
+use std::sync::Arc;
+
 use crate::cli::args::rpc_targets::NetworkTargets;
 use crate::cli::commands::running_cluster::{RunningClusterCheck, worst_first};
 use crate::cli::render::cluster_status::ClusterReport;
 use crate::host::Processes;
 use crate::host::threads::map_concurrently;
-use crate::status::observe::{CheckRequest, Recording, StatusTimeouts};
+use crate::status::observe::{CheckRequest, Recording, StatusTimeouts, record_while};
 use crate::status::timeline::{Awaited, Goal};
 
 /// The number of networks that are checked at the same time. Each takes up to two threads and two
@@ -30,7 +32,10 @@ pub(super) fn query_networks(
 
     let mut reports = Vec::new();
     for batch in networks.chunks(MAX_CONCURRENT_NETWORKS) {
+        // Each running check holds a reference to this, which is also released by a panic.
+        let running_checks = Arc::new(());
         let results = map_concurrently(batch, |network| {
+            let running_check = Arc::clone(&running_checks);
             let targets = match &network.targets {
                 Ok(targets) => targets,
                 Err(failure) => return Err(failure.message().to_string()),
@@ -44,9 +49,15 @@ pub(super) fn query_networks(
                 on_progress: &|awaited| on_progress(&network.name, awaited),
                 ..CheckRequest::default()
             };
-            check
-                .observe_beside(targets, &conductors, netns_id, None, timeouts, request)
-                .map_err(|failure| failure.message().to_string())
+            let result =
+                check.observe_beside(targets, &conductors, netns_id, None, timeouts, request);
+            drop(running_check);
+            // The next round waits for the slowest check, which must leave no gap in this summary.
+            if let Some(recording) = request.recording {
+                let is_waiting = || Arc::strong_count(&running_checks) > 1;
+                record_while(&targets.cluster, timeouts, recording, is_waiting);
+            }
+            result.map_err(|failure| failure.message().to_string())
         });
         for (network, result) in batch.iter().zip(results) {
             match result.unwrap_or_else(|panicked| Err(panicked.to_string())) {
