@@ -305,8 +305,7 @@ impl<'a> Choice<'a> {
             backups.retain(|entry| entry.may_hold(self.only_server));
             if let Some(entry) = find(&backups) {
                 let reason = format!(
-                    "it belongs to the cluster of {}, but the chosen backup belongs to the cluster \
-                     of {}",
+                    "it belongs to the cluster of {}, and not to the chosen cluster of {}",
                     other.label, own.label
                 );
                 self.skip_list.add(entry, SkipCause::OtherCluster, &reason);

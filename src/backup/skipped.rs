@@ -201,15 +201,22 @@ impl<'a> SkipList<'a> {
 
     /// Returns the reason why no backup in `directory` could be chosen.
     pub(super) fn into_error(self, directory: &Path) -> Error {
-        let backups: Vec<_> = self
+        let (corrupt, others): (Vec<_>, Vec<_>) = self
             .skipped
             .into_iter()
-            .filter(|(_, skipped)| skipped.cause == SkipCause::Corrupt)
-            .map(|(entry, skipped)| (entry.info.name.clone(), skipped.reason))
-            .collect();
-        if backups.is_empty() {
+            .partition(|(_, skipped)| skipped.cause == SkipCause::Corrupt);
+        if corrupt.is_empty() {
             return Error::no_backup(directory, NoBackup::NoneSound);
         }
+        // After a rename, the backup of another cluster may be the one that the user needs.
+        let of_other_clusters = others
+            .into_iter()
+            .filter(|(_, skipped)| skipped.cause == SkipCause::OtherCluster);
+        let backups = corrupt
+            .into_iter()
+            .chain(of_other_clusters)
+            .map(|(entry, skipped)| (entry.info.name.clone(), skipped.reason))
+            .collect();
         Error::AllCorrupt {
             path: directory.to_owned(),
             backups,

@@ -51,6 +51,21 @@ fn max_age_passes_once_the_backups_that_it_lists_are_moved() {
 }
 
 #[test]
+fn backup_of_the_former_name_is_named_if_all_of_the_new_name_are_corrupt() {
+    let mut uploads = Uploads::new();
+    let mut site = uploads.start("one", &["a", "b", "c"], -100);
+    site.name("old");
+    uploads.add_all(&mut site, -52);
+    site.name("new");
+    uploads.add_all(&mut site, -4);
+    uploads.corrupt_last();
+
+    let output = uploads.dir.run("restore backups new --yes");
+    assert_ne!(output.exit_code(), 0, "{output}");
+    output.expect_in_stderr(&uploads.backups[0].name);
+}
+
+#[test]
 fn each_name_has_its_own_limit() {
     let uploads = two_names(|_| {});
     let line = "backups prune backups --keep 2";
