@@ -63,7 +63,7 @@ fn gate_targets(argv: &Argv<'_>) -> String {
         }
     }
     if targets.is_empty() {
-        target_name(Release::newest().name)
+        target_name(Release::gate_default().name)
     } else {
         targets.join(",")
     }

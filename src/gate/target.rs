@@ -56,7 +56,7 @@ impl FromStr for Target {
             return Ok(Target::Image(text.to_owned()));
         }
         if text == "latest" {
-            return Ok(Target::Conductor(Release::newest_known()));
+            return Ok(Target::Conductor(Release::latest()));
         }
         if let Some(version) = text.strip_prefix("raft:") {
             return parse_raft_version(version).map(Target::Raft);
@@ -173,10 +173,7 @@ mod tests {
         ] {
             assert_eq!(canonical_name(text), "op-conductor:v0.9.4");
         }
-        assert_eq!(
-            "latest".parse(),
-            Ok(Target::Conductor(Release::newest_known()))
-        );
+        assert_eq!("latest".parse(), Ok(Target::Conductor(Release::latest())));
         assert_eq!(canonical_name("raft:1.7.3"), "raft:1.7.3");
         assert_eq!(canonical_name("raft:v1.7.3"), "raft:1.7.3");
     }

@@ -123,7 +123,7 @@ const OPTIMISM_MODULE: &str = "github.com/ethereum-optimism/optimism";
 fn run_go(args: &[&str]) -> String {
     let module_dir = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("oracle/op-conductor")
-        .join(Release::newest().name);
+        .join(Release::gate_default().name);
     let output = Command::new("go")
         .args(args)
         .current_dir(module_dir)

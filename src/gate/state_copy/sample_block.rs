@@ -64,6 +64,6 @@ mod tests {
     fn current_sample_has_the_newest_layout_of_the_default_release() {
         let SampleBlock { layout, envelope } = SampleBlock::CURRENT;
         assert_eq!(detect_layout(envelope), Ok(layout));
-        assert_eq!(Release::newest().layouts().last(), Some(layout));
+        assert_eq!(Release::gate_default().layouts().last(), Some(layout));
     }
 }

@@ -67,8 +67,8 @@ fn deadline_stays_while_the_new_release_has_it() {
 fn release_outside_the_table_or_before_its_notes_is_not_compared() {
     for name in ["v0.9.2", "v0.9.3-rc.1", "v0.9.6-rc.2", "v0.10.0"] {
         let release = name.parse().unwrap();
-        assert!(ReleaseChanges::between(release, Release::newest()).is_err());
-        assert!(ReleaseChanges::between(Release::newest(), release).is_err());
+        assert!(ReleaseChanges::between(release, Release::gate_default()).is_err());
+        assert!(ReleaseChanges::between(Release::gate_default(), release).is_err());
     }
 }
 

@@ -148,7 +148,7 @@ pub(crate) struct ReleaseChanges {
 #[error(
     "this program has no data on the changes of {release}; it covers the releases from {} to {}",
     FIRST_DESCRIBED.name,
-    Release::newest_known().name
+    Release::latest().name
 )]
 pub(crate) struct UndescribedRelease {
     release: &'static str,

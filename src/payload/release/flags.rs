@@ -250,7 +250,7 @@ impl Flag {
 
     /// Returns whether the newest known release no longer has the flag.
     pub(crate) fn is_removed(&self) -> bool {
-        !self.releases.contains(&super::Release::newest_known())
+        !self.releases.contains(&super::Release::latest())
     }
 }
 

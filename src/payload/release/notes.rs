@@ -49,7 +49,7 @@ impl Metric {
     /// Returns whether the newest known release no longer has the metric.
     #[cfg(feature = "gate")]
     pub(crate) fn is_removed(&self) -> bool {
-        !self.releases.contains(&Release::newest_known())
+        !self.releases.contains(&Release::latest())
     }
 }
 
@@ -162,7 +162,7 @@ impl Release {
         Some(format!(
             "Upstream has tagged {name}, but as of {}, its release notes end at {}. Check that the \
              official image exists.",
-            Release::newest_known().date,
+            Release::latest().date,
             NEWEST_ANNOUNCED.name
         ))
     }

@@ -73,7 +73,7 @@ fn head_that_the_release_cannot_decode_is_refused() {
     assert_eq!(plan_from_block_101(&old).refused_by, ["RECOVER-006"]);
 
     let newest = PlanOptions {
-        release: Some(Release::newest()),
+        release: Some(Release::gate_default()),
         ..default_options()
     };
     assert_eq!(plan_from_block_101(&newest).refused_by, NO_IDS);

@@ -84,7 +84,7 @@ fn nothing_is_pinned_to_an_earlier_default_release() {
     let earlier_defaults = Release::all()
         .iter()
         .skip_while(|release| release.name != FIRST_DEFAULT)
-        .take_while(|release| **release != Release::newest())
+        .take_while(|release| **release != Release::gate_default())
         .filter(|release| matches!(release.test_status, TestStatus::Built { .. }));
     let pins: Vec<String> = earlier_defaults
         .flat_map(|release| find_pins(release.name))
@@ -92,14 +92,14 @@ fn nothing_is_pinned_to_an_earlier_default_release() {
     assert!(
         pins.is_empty(),
         "name {} in these lines, or add them to INTENDED:\n{}",
-        Release::newest().name,
+        Release::gate_default().name,
         pins.join("\n")
     );
 }
 
 #[test]
 fn search_finds_the_pins_of_the_default_release() {
-    let pins = find_pins(Release::newest().name);
+    let pins = find_pins(Release::gate_default().name);
     for path in [
         "tests/run.sh",
         "tests/oracle/devnet/mod.rs",

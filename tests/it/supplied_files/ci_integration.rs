@@ -544,7 +544,7 @@ fn backup_is_verified_like_the_state_that_it_contains() {
 #[cfg(feature = "gate")]
 fn upgrade_that_latest_makes_empty_is_refused() {
     let dir = temp_dir();
-    let newest = op_conductor_init::payload::Release::newest_known();
+    let newest = op_conductor_init::payload::Release::latest();
     for (upgrade, is_planned) in [
         (format!("{}..latest", newest.name).as_str(), false),
         (&format!("{}..latest", newest.image()), false),

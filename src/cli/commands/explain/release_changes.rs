@@ -42,7 +42,7 @@ pub(super) fn look_up_question(query: &str) -> Option<ReleaseChanges> {
 
 fn find_release(name: &str) -> Option<Release> {
     if name == "latest" {
-        return Some(Release::newest_known());
+        return Some(Release::latest());
     }
     Release::find(name)
 }

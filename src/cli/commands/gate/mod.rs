@@ -503,7 +503,7 @@ impl Options {
         old: Option<&Settings>,
     ) -> Result<Vec<Job>, Failure> {
         if self.uses_default_target() {
-            return Ok(vec![Job::Boot(Target::Conductor(Release::newest()))]);
+            return Ok(vec![Job::Boot(Target::Conductor(Release::gate_default()))]);
         }
         if self.names_target() {
             if old.is_some() && self.upgrade.is_empty() {
@@ -662,9 +662,9 @@ mod tests {
             .get_help()
             .unwrap()
             .to_string();
-        let newest = crate::payload::Release::newest().name;
+        let default = crate::payload::Release::gate_default().name;
         assert!(
-            help.contains(&format!("without settings {newest}]")),
+            help.contains(&format!("without settings {default}]")),
             "{help}"
         );
     }

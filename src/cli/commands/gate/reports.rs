@@ -69,8 +69,8 @@ impl Options {
     /// Returns the command that tests the newest known release, if the run has tested an older one by
     /// default.
     fn suggest_commands(&self, tested_state: &TestedState) -> Vec<String> {
-        let newest = Release::newest_known();
-        if !self.uses_default_target() || newest == Release::newest() {
+        let newest = Release::latest();
+        if !self.uses_default_target() || newest == Release::gate_default() {
             return Vec::new();
         }
         let state_argument = match tested_state {

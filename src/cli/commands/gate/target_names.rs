@@ -41,7 +41,7 @@ impl Spelled<Upgrade> {
     /// Fails if `latest` leaves no upgrade to test. An explicit `A..A` is accepted, because a
     /// pipeline may compare two images that turn out to be the same.
     pub(super) fn refuse_empty(&self) -> Result<(), Failure> {
-        let latest = Release::newest_known();
+        let latest = Release::latest();
         let Upgrade { from, to, .. } = &self.value;
         let is_empty = match self.text.split_once("..") {
             Some((_, LATEST)) => {
