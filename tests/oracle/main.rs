@@ -30,6 +30,8 @@ mod conductor_sequencing;
 mod curl_proxy_rules;
 mod devnet;
 mod differential;
+#[cfg(target_os = "linux")]
+mod documented_commands;
 mod explain_log_messages;
 #[cfg(target_os = "linux")]
 mod failover_rehearsal;

@@ -2,6 +2,7 @@
 
 mod commands;
 mod default_release;
+mod deployment_suites;
 mod guarantees;
 pub(crate) mod links;
 mod output;

@@ -63,11 +63,16 @@ const REPLACEMENTS: [(&str, &str); 18] = [
     ("sequencer-3", "s2"),
 ];
 
+/// The flags with which `status` ends by itself, and reports the state of any cluster.
+const KNOWN_STATUS_FLAGS: [&str; 4] = ["--format", "--members", "--saved-blocks", "--wait"];
+/// The flags of a rollout, which `upgrade_guide` tests.
+const ROLLOUT_FLAGS: [&str; 2] = ["--expect-version", "--watch"];
+
 /// The host that runs the commands, which is seq-2.example in the guides.
 const MONITORED_SERVER: usize = 1;
 
 /// The commands of the guides, by the fault that they are meant to find.
-struct MonitoringCommands {
+pub(crate) struct MonitoringCommands {
     /// Every form of `status` that reports through its exit status.
     status: BTreeSet<&'static str>,
     /// The script that asks op-conductor for the health of the monitored server.
@@ -82,8 +87,9 @@ struct MonitoringCommands {
 }
 
 impl MonitoringCommands {
-    /// Reads the commands, and asserts that the monitoring guide has no other.
-    fn from_guides() -> MonitoringCommands {
+    /// Reads the commands, and asserts that this test can run them, and that the monitoring guide
+    /// has no other.
+    pub(crate) fn from_guides() -> MonitoringCommands {
         let health_request = find_command(OPERATIONS_GUIDE, "conductor_sequencerHealthy");
         let commands = MonitoringCommands {
             status: status_commands(),
@@ -102,8 +108,36 @@ impl MonitoringCommands {
                 || [commands.corruption_alert, commands.backup_age_alert].contains(&line);
             assert!(is_tested, "this command needs a test: {line}");
         }
+        for command in &commands.status {
+            assert_status_command_is_known(command);
+        }
+        assert!(commands.cron_jobs.starts_with("DIR="));
+        assert!(commands.backup_age_alert.contains("26h"));
+        assert!(code_lines(MONITORING_GUIDE, "toml").next().is_some());
         commands
     }
+}
+
+/// Asserts that `command` needs no program, variable or flag that this test does not provide for.
+fn assert_status_command_is_known(command: &str) {
+    let adapted = replace_deployment(command).replace(IN_CONTAINER, "op-conductor-init");
+    let (prefix, arguments) = adapted.split_once("op-conductor-init status").unwrap();
+    let sets_only_variables = prefix.split_whitespace().all(|word| word.contains('='));
+    let mut flags = arguments.split(' ').filter(|word| word.starts_with('-'));
+    let has_known_flags = flags.all(|flag| KNOWN_STATUS_FLAGS.contains(&flag));
+    assert!(
+        sets_only_variables && has_known_flags && !adapted.contains('$'),
+        "this test cannot run the command: {command}"
+    );
+}
+
+/// Applies the [`REPLACEMENTS`] to a text of the guides.
+fn replace_deployment(text: &str) -> String {
+    let mut text = text.to_owned();
+    for (in_guide, replacement) in REPLACEMENTS {
+        text = text.replace(in_guide, replacement);
+    }
+    text
 }
 
 /// Returns the lines of the code blocks in `language`, without their indentation.
@@ -123,7 +157,8 @@ fn find_command(guide: &'static str, text: &str) -> &'static str {
         .unwrap_or_else(|| panic!("the guide has no command with {text:?}"))
 }
 
-/// Returns the invocations of `status` in the code blocks and in the prose of all guides.
+/// Returns the invocations of `status` in the code blocks and in the prose of all guides, except
+/// those of a rollout.
 fn status_commands() -> BTreeSet<&'static str> {
     let mut commands = BTreeSet::new();
     for entry in fs::read_dir("docs/guides").unwrap() {
@@ -131,7 +166,9 @@ fn status_commands() -> BTreeSet<&'static str> {
         let prose = guide.split("```").step_by(2);
         let inline_code = prose.flat_map(|text| text.split('`').skip(1).step_by(2));
         for code in code_lines(guide, "sh").chain(inline_code) {
-            if code.contains("op-conductor-init status") || code.contains("run.sh status") {
+            let is_status =
+                code.contains("op-conductor-init status") || code.contains("run.sh status");
+            if is_status && !ROLLOUT_FLAGS.iter().any(|flag| code.contains(flag)) {
                 commands.insert(without_loop(code));
             }
         }
@@ -205,10 +242,7 @@ impl MonitoredCluster {
 
     /// Replaces the names and paths in a text of the guides with those of this cluster.
     fn adapt(&self, text: &str) -> String {
-        let mut text = text.to_owned();
-        for (in_guide, replacement) in REPLACEMENTS {
-            text = text.replace(in_guide, replacement);
-        }
+        let mut text = replace_deployment(text);
         for server in SERVERS {
             let name = format!("seq-{}.example", server + 1);
             text = text.replace(&name, &self.cluster.devnet.host(server));
@@ -414,8 +448,8 @@ fn check_corrupt_state(monitored: &MonitoredCluster, commands: &MonitoringComman
     monitored.run(&shorter_limit).expect_exit(1);
 }
 
-/// Raft refuses a lease timeout that is longer than the heartbeat timeout.
-pub(super) fn check_example_lease_timeouts() {
+/// Returns the lease timeouts in the examples of the guide to `gate`, which must have one.
+pub(crate) fn example_lease_timeouts() -> BTreeSet<&'static str> {
     let words = UPGRADE_GUIDE.split(|character: char| " =,:'`\n".contains(character));
     let words: Vec<&str> = words
         .filter(|word| !word.is_empty() && *word != "value")
@@ -426,10 +460,14 @@ pub(super) fn check_example_lease_timeouts() {
         .map(|pair| pair[1])
         .collect();
     assert!(!timeouts.is_empty());
+    timeouts
+}
 
+/// Raft refuses a lease timeout that is longer than the heartbeat timeout.
+pub(super) fn check_example_lease_timeouts() {
     let mut cluster = LocalCluster::start(1);
     let host = cluster.devnet.host(0);
-    for timeout in timeouts {
+    for timeout in example_lease_timeouts() {
         let flags = cluster.conductor_flags.get_mut(&host).unwrap();
         flags.push(format!("--raft.lease-timeout={timeout}"));
         cluster.start_conductor(&host);

@@ -9,11 +9,11 @@ use std::time::{Duration, SystemTime};
 
 use super::cluster::{LocalCluster, block_hash, client_head_number, wait_for_blocks};
 use crate::common::output::{Capture, RunOutput};
-use crate::devnet::guide_runner::{code_blocks, shell_functions};
+use crate::devnet::guide_runner::{commands_of, shell_functions};
 use crate::devnet::hosts::host_name;
 use crate::devnet::{SERVERS, wait_until};
 
-const RUNBOOK_PATH: &str = "docs/runbooks/disaster-recovery.md";
+const RUNBOOK: &str = include_str!("../../../docs/runbooks/disaster-recovery.md");
 
 /// The server on whose host the operator works, which is seq-1.example in the runbook.
 const WORK_SERVER: usize = 0;
@@ -78,13 +78,73 @@ struct LastBlock {
     hash: String,
 }
 
+/// The code blocks of the runbook, in the order in which they appear.
+pub(crate) struct RunbookCommands {
+    set_clients: &'static str,
+    show_l1: &'static str,
+    replay_backup: &'static str,
+    plan: &'static str,
+    apply: &'static str,
+    start: &'static str,
+    replay: &'static str,
+    status: &'static str,
+    check_reach: &'static str,
+    discarding_plan: &'static str,
+}
+
+impl RunbookCommands {
+    /// Reads the blocks, and asserts that each is the step that this test takes it for.
+    pub(crate) fn from_runbook() -> RunbookCommands {
+        let [_, _, set_clients] = commands_of(RUNBOOK, "Before you start");
+        let [show_l1, replay_backup, plan, apply, start, replay, status] =
+            commands_of(RUNBOOK, "Recover from a lost site");
+        let [check_reach, discarding_plan] =
+            commands_of(RUNBOOK, "If the client snapshots are too old");
+        for (commands, text) in [
+            (set_clients, "CLIENTS="),
+            (show_l1, "optimism_syncStatus"),
+            (replay_backup, " replay backups "),
+            (plan, " recover plan backups "),
+            (
+                apply,
+                " recover apply plan.json raft-state --only sequencer-1 ",
+            ),
+            (start, "systemctl start op-conductor\n"),
+            (replay, " replay "),
+            (status, " status "),
+            (check_reach, " log stats backups"),
+            (discarding_plan, " --output plan.json "),
+        ] {
+            assert!(commands.contains(text), "{text:?} is not in {commands}");
+        }
+        RunbookCommands {
+            set_clients,
+            show_l1,
+            replay_backup,
+            plan,
+            apply,
+            start,
+            replay,
+            status,
+            check_reach,
+            discarding_plan,
+        }
+    }
+}
+
 pub(super) fn check_runbook(cluster: LocalCluster) {
-    let runbook = fs::read_to_string(RUNBOOK_PATH).unwrap();
-    let [_, _, set_clients] = commands_of(&runbook, "Before you start");
-    let [show_l1, replay_backup, plan, apply, start, replay, status] =
-        commands_of(&runbook, "Recover from a lost site");
-    let [check_reach, discarding_plan] =
-        commands_of(&runbook, "If the client snapshots are too old");
+    let RunbookCommands {
+        set_clients,
+        show_l1,
+        replay_backup,
+        plan,
+        apply,
+        start,
+        replay,
+        status,
+        check_reach,
+        discarding_plan,
+    } = RunbookCommands::from_runbook();
     let mut site = Site {
         cluster,
         preamble: format!("{STAND_INS}{}{set_clients}", shell_functions()),
@@ -143,15 +203,6 @@ pub(super) fn check_runbook(cluster: LocalCluster) {
             block_hash(&hosts[0], new_number)
         );
     }
-}
-
-/// Returns the shell code blocks of a section, which must have exactly `COUNT` of them.
-fn commands_of<'a, const COUNT: usize>(runbook: &'a str, heading: &str) -> [&'a str; COUNT] {
-    let blocks = code_blocks(runbook, heading);
-    let commands: Vec<&str> = blocks.iter().map(|block| block.commands).collect();
-    commands
-        .try_into()
-        .unwrap_or_else(|commands| panic!("{heading} has other commands: {commands:?}"))
 }
 
 /// Asserts that the next steps in `output` end with these commands of the runbook.

@@ -7,9 +7,9 @@
 mod cluster;
 mod conformance;
 mod environments;
-mod guides;
+pub(crate) mod guides;
 mod incidents;
-mod lost_site;
+pub(crate) mod lost_site;
 mod machines;
 mod operator;
 mod power_failure;
@@ -19,7 +19,7 @@ mod running_repair;
 mod server_faults;
 mod transfers;
 mod two_clusters;
-mod upgrade_guide;
+pub(crate) mod upgrade_guide;
 mod watcher;
 
 use self::cluster::LocalCluster;

@@ -17,13 +17,13 @@ use crate::common::program::{docker_and_go_variables, launcher, search_path};
 use crate::common::watch_summary::PrintedSummary;
 use crate::common::{copy_executable, write_executable};
 use crate::devnet::block_monitor::{BlockMonitor, longest_block_gap};
-use crate::devnet::guide_runner::{CodeBlock, GuideRunner, ShellOutput, code_blocks};
+use crate::devnet::guide_runner::{CodeBlock, GuideRunner, ShellOutput, commands_of};
 use crate::devnet::namespace::run_in_namespace;
 use crate::devnet::profile::Profile;
 use crate::devnet::{Devnet, SERVERS, rpc, wait_until};
 use crate::failover_rehearsal::settings::{Settings, server_id};
 
-const GUIDE: &str = "docs/guides/upgrade.md";
+const GUIDE: &str = include_str!("../../../docs/guides/upgrade.md");
 const PROFILE: Profile = Profile {
     has_separate_hosts: true,
     block_time_secs: 2,
@@ -46,7 +46,7 @@ async fn guide_leads_to_the_new_release_and_back_without_harm() {
         "cluster_status::upgrade_guide::guide_leads_to_the_new_release_and_back_without_harm";
     run_in_namespace(name, 4, upgrade_and_go_back).await;
     if is_outside {
-        let mut shell = shell(&ticket_dir(), &step(3));
+        let mut shell = shell(&ticket_dir(), Steps::from_guide().gate);
         let output = shell.envs(docker_and_go_variables()).capture();
         println!("{}", output.expect_exit(0));
         assert!(ticket_dir().join("gate.html").is_file());
@@ -89,12 +89,48 @@ fn version(program: &str) -> String {
     output.stdout.split_whitespace().last().unwrap().to_owned()
 }
 
-/// Returns the commands of the step with this number.
-fn step(number: usize) -> String {
-    let guide = fs::read_to_string(GUIDE).unwrap();
-    let blocks = code_blocks(&guide, &format!("{number}. "));
-    assert_eq!(blocks.len(), 1, "step {number}");
-    blocks[0].commands.to_owned()
+/// The commands of the guide's six steps.
+pub(crate) struct Steps {
+    /// Step 1 without its first line, which sets `OLD` and `NEW`.
+    explain: &'static str,
+    save: &'static str,
+    gate: &'static str,
+    watch: &'static str,
+    restart: &'static str,
+    confirm: &'static str,
+}
+
+impl Steps {
+    /// Reads the steps, and asserts that they use the variables and the files that this test expects.
+    pub(crate) fn from_guide() -> Steps {
+        let [first, save, gate, watch, restart, confirm] = [1, 2, 3, 4, 5, 6].map(|number| {
+            let [commands] = commands_of(GUIDE, &format!("{number}. "));
+            commands
+        });
+        let (variables, explain) = first.split_once('\n').unwrap();
+        for (commands, text) in [
+            (variables, "OLD="),
+            (variables, " NEW="),
+            (explain, "changes.txt"),
+            (save, "/var/lib/op-conductor"),
+            (save, "new.list"),
+            (gate, " ./old.../new "),
+            (gate, "--html gate.html"),
+            (watch, "--html rollout.html"),
+            (restart, "sudo systemctl restart op-conductor\n"),
+            (confirm, "--expect-version"),
+        ] {
+            assert!(commands.contains(text), "{text:?} is not in {commands}");
+        }
+        Steps {
+            explain,
+            save,
+            gate,
+            watch,
+            restart,
+            confirm,
+        }
+    }
 }
 
 fn shell(dir: &Path, commands: &str) -> Command {
@@ -104,15 +140,14 @@ fn shell(dir: &Path, commands: &str) -> Command {
 }
 
 fn upgrade_and_go_back() {
+    let steps = Steps::from_guide();
     let mut site = Site::start();
 
     let variables = format!("OLD={} NEW={}", version("old"), version("new"));
-    let first_step = step(1);
-    let (_, explain) = first_step.split_once('\n').unwrap();
-    site.run(&format!("{variables}\n{explain}"));
+    site.run(&format!("{variables}\n{}", steps.explain));
     assert!(site.read("changes.txt").contains(&version("new")));
 
-    site.run(&step(2).replace("/var/lib/op-conductor", "raft-state"));
+    site.run(&steps.save.replace("/var/lib/op-conductor", "raft-state"));
     for name in [
         "changes.txt",
         "rollup.json",
@@ -210,21 +245,25 @@ impl Site {
 
     /// Takes steps 4 to 6 from the program `from` to the program `to`.
     fn roll_out(&mut self, from: &str, to: &str) {
+        let steps = Steps::from_guide();
         let dir = self.runner.devnet.path().to_owned();
         let variable = format!("NEW={}\n", version(to));
-        let confirmation = format!("{variable}{}", step(6));
+        let confirmation = format!("{variable}{}", steps.confirm);
         shell(&dir, &confirmation).capture().expect_exit(1);
 
         // The test may have been started with SIGINT ignored, which a terminal's shell never does.
-        let mut watch = shell(&dir, &format!("exec env --default-signal=INT {}", step(4)))
-            .stdout(File::create(dir.join("watch.txt")).unwrap())
-            .spawn()
-            .unwrap();
+        let mut watch = shell(
+            &dir,
+            &format!("exec env --default-signal=INT {}", steps.watch),
+        )
+        .stdout(File::create(dir.join("watch.txt")).unwrap())
+        .spawn()
+        .unwrap();
         wait_until("the watch", || self.read("watch.txt").contains("HEALTHY"));
         let started = Instant::now();
 
         self.install(to);
-        let commands = format!("{variable}{}", step(5));
+        let commands = format!("{variable}{}", steps.restart);
         let output = self.runner.run_with_ssh(&commands, run_remote_command);
         assert_eq!(output.exit_code, 0);
         self.run(&confirmation);

@@ -95,13 +95,25 @@ pub(crate) fn code_blocks<'a>(guide: &'a str, heading: &str) -> Vec<CodeBlock<'a
     let section = guide
         .split("\n## ")
         .find(|section| section.starts_with(heading))
-        .unwrap();
+        .unwrap_or_else(|| panic!("the guide has no section {heading:?}"));
     // The parts alternate between prose and code.
     let parts: Vec<&str> = section.split("```").collect();
     parts
         .chunks(2)
         .filter_map(|pair| CodeBlock::parse(pair[0], pair.get(1)?))
         .collect()
+}
+
+/// Returns the shell code blocks of a section, which must have exactly `COUNT` of them.
+pub(crate) fn commands_of<'a, const COUNT: usize>(
+    guide: &'a str,
+    heading: &str,
+) -> [&'a str; COUNT] {
+    let blocks = code_blocks(guide, heading);
+    let commands: Vec<&str> = blocks.iter().map(|block| block.commands).collect();
+    commands
+        .try_into()
+        .unwrap_or_else(|commands| panic!("{heading} has other commands: {commands:?}"))
 }
 
 /// Returns the definitions of the shell functions that the guides and runbooks use.

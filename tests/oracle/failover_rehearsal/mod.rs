@@ -21,7 +21,7 @@ macro_rules! row {
 
 mod all_mistakes;
 mod deployment;
-mod operator;
+pub(crate) mod operator;
 mod services;
 pub(crate) mod settings;
 

@@ -27,11 +27,15 @@ impl Failure {
 
     /// Returns whether the guide's table lists `cause` for this step.
     pub(super) fn has_likely_cause(&self, cause: &str) -> bool {
-        let row_start = format!("| {} |", self.step);
-        GUIDE
-            .lines()
-            .any(|line| line.starts_with(&row_start) && line.contains(cause))
+        likely_causes(self.step).contains(cause)
     }
+}
+
+/// Returns the rows that the guide's table has for a failure of `step`.
+pub(crate) fn likely_causes(step: u8) -> String {
+    let row_start = format!("| {step} |");
+    let rows = GUIDE.split_inclusive('\n');
+    rows.filter(|row| row.starts_with(&row_start)).collect()
 }
 
 /// Runs the three steps. If one fails, takes its way back and returns the failure.

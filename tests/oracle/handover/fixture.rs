@@ -11,8 +11,9 @@ use op_conductor_init::head::Endpoint;
 use rustix::process::Signal;
 use serde_json::json;
 
+use super::documents::{MIGRATION_GUIDE, commands_before_handover};
 use crate::devnet::block_monitor::{BlockMonitor, longest_block_gap};
-use crate::devnet::guide_runner::{GuideRunner, code_blocks};
+use crate::devnet::guide_runner::GuideRunner;
 use crate::devnet::{Devnet, SERVERS, rpc, wait_for, wait_until};
 
 const RPC_TIMEOUT: Duration = Duration::from_secs(5);
@@ -44,13 +45,10 @@ pub(super) struct HandoverFixture {
 }
 
 impl HandoverFixture {
-    pub(super) fn start(migration_guide: &str) -> HandoverFixture {
-        let mut runner = GuideRunner::start(migration_guide);
+    pub(super) fn start() -> HandoverFixture {
+        let mut runner = GuideRunner::start(MIGRATION_GUIDE);
         let monitors = SERVERS.map(|server| BlockMonitor::start(&runner.devnet.host(server)));
-        for block in code_blocks(migration_guide, "The steps") {
-            if block.commands.contains(" handover ") {
-                break;
-            }
+        for block in commands_before_handover() {
             runner.run_block(&block);
         }
         HandoverFixture { runner, monitors }

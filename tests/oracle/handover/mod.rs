@@ -2,10 +2,10 @@
 //!
 //! All scenarios share one devnet, and each starts in the state that the previous one left.
 
+pub(crate) mod documents;
 mod fixture;
 mod upstream_contracts;
 
-use std::fs;
 use std::time::Instant;
 
 use op_conductor_init::handover::{Cause, Error};
@@ -38,8 +38,7 @@ async fn exactly_one_sequencer_stays_active_if_new_op_node_fails() {
 }
 
 fn run_scenarios() {
-    let guide = fs::read_to_string("docs/guides/migrate-to-ha.md").unwrap();
-    let mut fixture = HandoverFixture::start(&guide);
+    let mut fixture = HandoverFixture::start();
     check_contracts(&mut fixture);
 
     // After each failed handover, the standalone sequencer must be active again.
@@ -232,10 +231,9 @@ fn follow_troubleshooting_section(fixture: &mut HandoverFixture, standalone_flag
     devnet.start_program(&host, "op-node", standalone_flags);
     fixture.wait_until_ready(TO_STANDALONE);
 
-    let runbook = fs::read_to_string("docs/runbooks/failed-migration.md").unwrap();
-    fixture
-        .runner
-        .run_section(&runbook, "A new server fails between steps 4 and 5");
+    for block in documents::commands_after_server_failure() {
+        fixture.runner.run_block(&block);
+    }
 
     let monitor = &fixture.monitors[0];
     let number_before = monitor.latest_number();

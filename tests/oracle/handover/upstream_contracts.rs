@@ -6,8 +6,6 @@ use serde_json::{Value, json};
 use super::fixture::HandoverFixture;
 use crate::devnet::{Devnet, rpc, wait_for};
 
-const CONTRACTS: &str = include_str!("../../../docs/development/upstream-contracts.md");
-
 /// The active sequencer, which runs without op-conductor.
 const SEQUENCER: usize = 0;
 /// The server whose op-conductor is the leader.
@@ -15,12 +13,9 @@ const LEADER: usize = 1;
 /// The server whose op-conductor is a follower.
 const FOLLOWER: usize = 2;
 
-/// Asserts that `contract` is a row of the document, and that the real programs fulfill it.
+/// Asserts that the real programs fulfill `contract`. `documented_commands` checks that this text is
+/// a row of the document.
 pub(super) fn assert_contract(contract: &str, is_fulfilled: bool) {
-    assert!(
-        CONTRACTS.contains(&format!("| {contract} |")),
-        "docs/development/upstream-contracts.md has no row {contract:?}"
-    );
     assert!(
         is_fulfilled,
         "upstream has changed, so `handover` relies on a contract that no longer holds: {contract}"

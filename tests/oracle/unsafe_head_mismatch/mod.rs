@@ -5,17 +5,16 @@
 //! op-conductor's log message, and from the output of `verify --execution-rpc`.
 
 mod cluster;
+pub(crate) mod runbook;
 
 use std::time::SystemTime;
 
-use op_conductor_init::testing::symptoms;
 use serde_json::Value;
 
 use self::cluster::{BlockId, MismatchCluster};
+use self::runbook::RunbookCommands;
 use crate::devnet::namespace::run_in_namespace;
 use crate::devnet::{Devnet, SERVERS, rpc};
-
-const RUNBOOK: &str = include_str!("../../../docs/runbooks/chain-halted.md");
 
 /// The error that op-conductor logs if it cannot start the sequencer on the unsafe head in Raft.
 const MISMATCH_MESSAGE: &str = "unsafe head mismatch";
@@ -67,7 +66,6 @@ fn start_cluster_on_outdated_head(cluster: &mut MismatchCluster) {
 
 /// Fixes a cluster whose Raft state is behind the execution clients. Returns the leader.
 fn fix_outdated_head_by_manual_start(cluster: &MismatchCluster) -> usize {
-    assert!(documented_fix().contains("(chain-halted.md#start-the-sequencer-manually)"));
     let last_block = cluster.block(2, "latest").unwrap();
 
     start_sequencer_manually(cluster);
@@ -83,10 +81,8 @@ fn fix_lagging_leader_by_transfer(cluster: &mut MismatchCluster, current_leader:
     let lagging_server = (current_leader + 1) % 3;
     let rollback = cluster.roll_back_clients(&[lagging_server], Some(lagging_server));
 
-    let transfer_command = documented_fix()
-        .split('`')
-        .find(|code| code.contains(" member transfer ID "))
-        .unwrap()
+    let transfer_command = RunbookCommands::from_runbook()
+        .transfer_to_id
         .replace(" ID ", &format!(" sequencer-{current_leader} "))
         .replace("--members config.toml", "--conductor-rpc CONDUCTOR --yes");
     if rollback.is_halted {
@@ -102,12 +98,8 @@ fn fix_lost_blocks_by_replay(cluster: &mut MismatchCluster) {
         rollback.is_halted,
         "the chain must halt if no client has the blocks"
     );
-    assert!(documented_fix().contains("(chain-halted.md#replay-blocks)"));
 
-    let command = runbook_section("Replay blocks")
-        .lines()
-        .find(|line| line.contains("--node-rpc"))
-        .unwrap();
+    let command = RunbookCommands::from_runbook().replay;
     for server in SERVERS {
         let commands = format!("{command} --yes")
             .replace("sequencer-1", &format!("sequencer-{server}"))
@@ -158,11 +150,6 @@ fn fix_lost_blocks_by_reorg(cluster: &mut MismatchCluster) {
 
 /// Follows the runbook's section "Start the sequencer manually".
 fn start_sequencer_manually(cluster: &MismatchCluster) {
-    let calls: Vec<&str> = runbook_section("Start the sequencer manually")
-        .lines()
-        .map(str::trim_start)
-        .filter(|line| line.starts_with("rpc ") || line.starts_with("op-conductor-init member "))
-        .collect();
     let [
         pause,
         is_active,
@@ -171,10 +158,7 @@ fn start_sequencer_manually(cluster: &MismatchCluster) {
         transfer,
         start,
         resume,
-    ] = calls[..]
-    else {
-        panic!("{calls:?}")
-    };
+    ] = RunbookCommands::from_runbook().manual_start;
 
     // Pause the cluster, and find the server with the highest block. The leader wins a tie.
     repeat_until_ok(cluster, pause);
@@ -253,19 +237,4 @@ fn assert_block_is_kept(cluster: &MismatchCluster, server: usize, block: BlockId
         Some(block),
         "a block was lost"
     );
-}
-
-/// Returns the fix that `explain` prints for op-conductor's log message.
-fn documented_fix() -> &'static str {
-    let [symptom] = symptoms::in_line(&format!("lvl=error err=\"{MISMATCH_MESSAGE}\""))[..] else {
-        panic!("expected exactly one symptom")
-    };
-    &symptom.cure
-}
-
-fn runbook_section(heading: &str) -> &'static str {
-    RUNBOOK
-        .split("\n## ")
-        .find(|section| section.starts_with(heading))
-        .expect("the runbook has this heading")
 }
