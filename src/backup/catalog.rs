@@ -198,7 +198,7 @@ fn mark_empty_servers(entries: &mut [CatalogEntry]) {
         }
     }
     for entry in entries {
-        if entry.manifest != ManifestStatus::Intact {
+        if entry.manifest_status != ManifestStatus::Intact {
             continue;
         }
         for server in &entry.servers {

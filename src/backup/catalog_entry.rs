@@ -35,7 +35,7 @@ pub(crate) struct CatalogEntry {
     /// The ids of the servers whose head is only a lower bound.
     pub(crate) unknown_head_ids: BTreeSet<String>,
     pub(super) naming: Naming,
-    pub(super) manifest: ManifestStatus,
+    pub(super) manifest_status: ManifestStatus,
     /// The cluster, or `None` if no configuration is known.
     pub(super) cluster: Option<ClusterId>,
     /// The servers. If there is no manifest to describe them, their databases were read.
@@ -84,7 +84,7 @@ impl CatalogEntry {
         {
             return None;
         }
-        let manifest = match &opened {
+        let manifest_status = match &opened {
             Ok(backup) if backup.has_modified_manifest() => ManifestStatus::Corrupt,
             Ok(_) => ManifestStatus::Intact,
             Err(error) if error.is_corruption() => ManifestStatus::Corrupt,
@@ -108,7 +108,7 @@ impl CatalogEntry {
             is_from_future,
             unknown_head_ids: summary.unknown_head_ids,
             naming,
-            manifest,
+            manifest_status,
             cluster: None,
             servers: summary.servers,
             empty_ids: BTreeSet::new(),
@@ -139,7 +139,7 @@ impl CatalogEntry {
             return Ok(None);
         };
         match self.head_timestamps.get(id) {
-            Some(&timestamp) if self.manifest == ManifestStatus::Intact => {
+            Some(&timestamp) if self.manifest_status == ManifestStatus::Intact => {
                 let number = head.number;
                 Ok(Some(ChainPosition { number, timestamp }))
             }
@@ -170,7 +170,7 @@ impl CatalogEntry {
 
     /// Returns whether a manifest with valid checksums describes the servers.
     pub(super) fn has_reliable_manifest(&self) -> bool {
-        self.manifest == ManifestStatus::Intact && !self.info.by_go_tool
+        self.manifest_status == ManifestStatus::Intact && !self.info.by_go_tool
     }
 
     /// Returns whether a voter of the backup's cluster is known to be missing from the backup.

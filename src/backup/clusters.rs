@@ -192,7 +192,7 @@ fn find_leading_server<'a>(
     backups: &[&'a CatalogEntry],
 ) -> Option<(&'a CatalogEntry, &'a NodeEntry)> {
     let mut trusted = backups.to_vec();
-    trusted.retain(|entry| entry.manifest == ManifestStatus::Intact);
+    trusted.retain(|entry| entry.manifest_status == ManifestStatus::Intact);
     if trusted.is_empty() {
         trusted = backups.to_vec();
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::activity::{StateActivity, head_timestamps};
 use super::archive::{self, EXTENSION};
-use super::destination::{BackupOptions, Destination};
+use super::destination::{BackupDestination, BackupOptions};
 use super::error::Error;
 use super::manifest::{Layout, MANIFEST_FILE, Manifest, SUMS_FILE};
 use super::names::{backup_name, candidate_names, holds_live_state};
@@ -92,7 +92,7 @@ pub fn backup<'a>(
     progress: &dyn Progress,
 ) -> Result<NewBackup, Error> {
     let options = options.into();
-    let destination = Destination {
+    let destination = BackupDestination {
         directory: backup_dir,
         name: options.name,
         format: options.format,
@@ -251,7 +251,7 @@ fn check_databases_not_replaced(server_dirs: &[StateDir]) -> Result<(), Error> {
 
 /// Creates the stage for a backup of `total_len` bytes, and checks that there is space for it.
 fn begin_output(
-    destination: Destination<'_>,
+    destination: BackupDestination<'_>,
     total_len: u64,
     reserve: &Reserve,
 ) -> Result<AtomicCreate, Error> {
@@ -301,7 +301,7 @@ fn find_cluster_file(sources: &[ServerDirs]) -> Result<Option<PathBuf>, IoError>
 fn publish(
     mut output: AtomicCreate,
     manifest: &Manifest,
-    destination: Destination<'_>,
+    destination: BackupDestination<'_>,
     reserve: &Reserve,
     progress: &dyn Progress,
 ) -> Result<PathBuf, Error> {

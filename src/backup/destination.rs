@@ -37,16 +37,16 @@ impl From<BackupFormat> for BackupOptions<'_> {
 
 /// The place and the format of a new backup.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Destination<'a> {
+pub(crate) struct BackupDestination<'a> {
     pub(crate) directory: &'a Path,
     /// The file name that the user chose. By default, a backup is named after its time.
     pub(super) name: Option<&'a str>,
     pub(super) format: BackupFormat,
 }
 
-impl<'a> Destination<'a> {
-    fn in_directory(directory: &'a Path, format: BackupFormat) -> Destination<'a> {
-        Destination {
+impl<'a> BackupDestination<'a> {
+    fn in_directory(directory: &'a Path, format: BackupFormat) -> BackupDestination<'a> {
+        BackupDestination {
             directory,
             name: None,
             format,
@@ -78,12 +78,15 @@ impl<'a> Destination<'a> {
     ///
     /// # Errors
     /// Fails if the archive exists.
-    pub(crate) fn resolve(path: &'a Path, format: BackupFormat) -> Result<Destination<'a>, Error> {
+    pub(crate) fn resolve(
+        path: &'a Path,
+        format: BackupFormat,
+    ) -> Result<BackupDestination<'a>, Error> {
         if !path.to_string_lossy().ends_with(EXTENSION) {
-            return Ok(Destination::in_directory(path, format));
+            return Ok(BackupDestination::in_directory(path, format));
         }
         match presence(path)? {
-            Presence::Directory => Ok(Destination::in_directory(path, format)),
+            Presence::Directory => Ok(BackupDestination::in_directory(path, format)),
             Presence::File | Presence::Other => Err(Error::Exists {
                 path: path.to_owned(),
             }),
@@ -93,7 +96,7 @@ impl<'a> Destination<'a> {
                         path: path.to_owned(),
                     });
                 };
-                Ok(Destination {
+                Ok(BackupDestination {
                     directory: parent(path),
                     name: Some(name),
                     format: BackupFormat::Archive,

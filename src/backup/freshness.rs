@@ -196,7 +196,7 @@ fn is_of_predecessor(
 impl<'a> DatedBackup<'a> {
     /// Returns `None` unless `entry` has a reliable date, and state of the server `id`.
     fn new(entry: &'a CatalogEntry, id: &str) -> Option<DatedBackup<'a>> {
-        if entry.manifest != ManifestStatus::Intact
+        if entry.manifest_status != ManifestStatus::Intact
             || entry.is_from_future
             || entry.empty_ids.contains(id)
         {

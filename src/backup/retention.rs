@@ -301,7 +301,7 @@ fn plan_retention(catalog: &Catalog, options: &PruneOptions<'_>) -> Result<Prune
         if entry.naming == Naming::Renamed {
             continue;
         }
-        if entry.naming == Naming::Standard && entry.manifest == ManifestStatus::Unreadable {
+        if entry.naming == Naming::Standard && entry.manifest_status == ManifestStatus::Unreadable {
             // Verification fails with the I/O error, so that nothing is removed.
             entry.condition()?;
         }

@@ -193,7 +193,7 @@ impl<'a> Choice<'a> {
             if !is_needed {
                 continue;
             }
-            if entry.manifest == ManifestStatus::Unreadable {
+            if entry.manifest_status == ManifestStatus::Unreadable {
                 unreadable.get_or_insert(entry);
                 self.failed.push(entry);
             } else if let Some(corruption) =
@@ -282,7 +282,7 @@ impl<'a> Choice<'a> {
             return Ok(condition.corruption.as_ref());
         }
         for other in older {
-            let is_substitute = other.manifest == ManifestStatus::Intact
+            let is_substitute = other.manifest_status == ManifestStatus::Intact
                 && !other.is_empty(self.only_server)
                 && (self.only_server.is_some() || can_substitute_for(other, entry));
             if is_substitute && other.condition()?.grade.is_intact() {

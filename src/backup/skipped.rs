@@ -154,7 +154,7 @@ impl<'a> SkipList<'a> {
     pub(super) fn add_unordered(&mut self, others: &[&'a CatalogEntry], chosen: &[&CatalogEntry]) {
         let is_choice_from_future = chosen.iter().any(|entry| entry.is_from_future);
         let on_other_clock = others.iter().find(|entry| {
-            entry.manifest == ManifestStatus::Intact
+            entry.manifest_status == ManifestStatus::Intact
                 && entry.is_from_future != is_choice_from_future
         });
         if let Some(entry) = on_other_clock {
@@ -167,7 +167,7 @@ impl<'a> SkipList<'a> {
         }
 
         for entry in others {
-            let cause = match entry.manifest {
+            let cause = match entry.manifest_status {
                 ManifestStatus::Unreadable => SkipCause::Unreadable,
                 // Without a date in its name, this may have been the latest backup.
                 ManifestStatus::Corrupt

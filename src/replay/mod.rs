@@ -28,7 +28,7 @@ use std::time::Duration;
 
 pub(crate) use cluster::ClusterSource;
 pub(crate) use decision::BlockRange;
-pub(crate) use node::Node;
+pub(crate) use node::L2Node;
 pub(crate) use obstacle::{Obstacle, SizeLimit};
 
 use crate::raft::Index;
@@ -40,7 +40,7 @@ pub(crate) struct Replay {
     /// The directory of the server whose log defines Raft's unsafe head.
     pub server_dir: PathBuf,
     pub saved_dir: Option<PathBuf>,
-    pub node: Node,
+    pub node: L2Node,
     pub cluster: ClusterSource,
     /// The time in which the client must import a block, or op-node must complete a reset.
     pub timeout: Duration,

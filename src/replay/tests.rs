@@ -369,7 +369,7 @@ pub(super) fn replay_to(dir: &Path, client: u64, op_node: u64) -> Replay {
     Replay {
         server_dir: dir.to_owned(),
         saved_dir: None,
-        node: Node::new(address.clone(), address, None),
+        node: L2Node::new(address.clone(), address, None),
         cluster: ClusterSource::new(ClusterAccess::Named(NamedCluster::default())),
         timeout: Duration::ZERO,
     }

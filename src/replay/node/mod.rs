@@ -26,7 +26,7 @@ const HTTP_CONTENT_TOO_LARGE: u16 = 413;
 
 /// An op-node and its execution client.
 #[derive(Debug)]
-pub(crate) struct Node {
+pub(crate) struct L2Node {
     op_node: Program,
     client: Program,
 }
@@ -50,11 +50,11 @@ pub(super) struct OpNodeState {
     pub block_time: Option<Duration>,
 }
 
-impl Node {
+impl L2Node {
     /// Creates a node whose host names are resolved as in the file system at `root`, if it is given.
-    pub(crate) fn new(op_node: RpcAddress, client: RpcAddress, root: Option<PathBuf>) -> Node {
+    pub(crate) fn new(op_node: RpcAddress, client: RpcAddress, root: Option<PathBuf>) -> L2Node {
         let names = root.map_or_else(NameFollower::system, NameFollower::from_root);
-        Node {
+        L2Node {
             op_node: Program::new(op_node, Arc::clone(&names)),
             client: Program::new(client, names),
         }

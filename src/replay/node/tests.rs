@@ -154,9 +154,9 @@ impl MockReplay {
     }
 }
 
-fn node_at(port: u16) -> Node {
+fn node_at(port: u16) -> L2Node {
     let address = RpcAddress::new("127.0.0.1", port);
-    Node::new(address.clone(), address, None)
+    L2Node::new(address.clone(), address, None)
 }
 
 /// Writes a log of empty V3 envelopes, because earlier versions cannot be posted.
@@ -180,7 +180,7 @@ fn write_postable_log(dir: &Path, numbers: RangeInclusive<u64>) {
 }
 
 /// Returns a node that gives the same result to every call.
-fn node_with_result(result: Value) -> Node {
+fn node_with_result(result: Value) -> L2Node {
     node_at(serve(move |request| Response::json_rpc(request, |_, _| Ok(result.clone()))).port())
 }
 

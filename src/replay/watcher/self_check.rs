@@ -247,7 +247,7 @@ pub(super) fn unwritable(error: &IoError) -> Reason {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::replay::Node;
+    use crate::replay::L2Node;
     use crate::replay::node::tests::MockReplay;
     use crate::replay::tests::power_failure;
     use crate::rpc::RpcAddress;
@@ -296,7 +296,8 @@ mod tests {
     fn reason_names_the_addresses_that_were_tried_and_the_flag_that_helps() {
         let mut mock = MockReplay::new(&[9], &[9]);
         // Nothing is sent to these addresses.
-        mock.replay.node = Node::new(RpcAddress::new("node", 1), RpcAddress::new("geth", 2), None);
+        mock.replay.node =
+            L2Node::new(RpcAddress::new("node", 1), RpcAddress::new("geth", 2), None);
         let mut check = SelfCheck::new(&mock.replay, Path::new("saved"));
         check.cluster = power_failure().cluster;
         for server in &mut check.cluster.servers {

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use anyhow::anyhow;
 use clap::Args;
 
-use crate::backup::{self, BackupFormat, Destination, Error, NewBackup, StateActivity};
+use crate::backup::{self, BackupDestination, BackupFormat, Error, NewBackup, StateActivity};
 use crate::cli::args::path_url::looks_remote;
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption};
 use crate::cli::args::standard_streams::STREAM_PATH;
@@ -158,7 +158,7 @@ impl Options {
         } else {
             BackupFormat::Directory
         };
-        let destination = Destination::resolve(&self.backup_dir, backup_format)?;
+        let destination = BackupDestination::resolve(&self.backup_dir, backup_format)?;
         // A new destination of this form has been refused, but an existing one may be the result of
         // the same mistake. A quiet run warns too, because it is typically a scheduled job.
         if let Some(path) = self.backup_dir.to_str()

@@ -11,7 +11,7 @@ use crate::cli::args::secret::Secret;
 use crate::cli::failure::Failure;
 use crate::cli::render::text::shell_quote_path;
 use crate::host::{ConductorProcess, Discovery, Processes};
-use crate::replay::{ClusterSource, Node};
+use crate::replay::{ClusterSource, L2Node};
 use crate::rpc::RpcAddress;
 use crate::status::observe::{ClusterAccess, NamedCluster, RpcTarget, run_beside};
 
@@ -31,7 +31,7 @@ pub(super) struct DestinationOptions {
     cluster: ClusterRpcOptions,
 }
 
-pub(super) struct Destination {
+pub(super) struct ReplayDestination {
     op_node: RpcAddress,
     client: RpcAddress,
     pub(super) cluster: ClusterAccess,
@@ -65,10 +65,10 @@ impl DestinationOptions {
 
     /// Returns the given programs, or else those of a local op-conductor. If there are several,
     /// `state_dir` selects one.
-    pub(super) fn resolve(&self, state_dir: Option<&Path>) -> Result<Destination, Failure> {
+    pub(super) fn resolve(&self, state_dir: Option<&Path>) -> Result<ReplayDestination, Failure> {
         let named = self.cluster.resolve()?.cluster;
         if let (Some(op_node), Some(client)) = (&self.node_rpc, &self.execution_rpc) {
-            return Ok(Destination {
+            return Ok(ReplayDestination {
                 op_node: self.cluster.address("--node-rpc", op_node)?,
                 client: self.cluster.address("--execution-rpc", client)?,
                 cluster: ClusterAccess::Named(named),
@@ -79,7 +79,7 @@ impl DestinationOptions {
 
         let processes = Processes::for_discovery();
         let process = choose_conductor(processes.discover(), state_dir)?;
-        Ok(Destination {
+        Ok(ReplayDestination {
             op_node: flag_address(&process, "node.rpc")?,
             client: flag_address(&process, "execution.rpc")?,
             cluster: if named.targets.is_empty() {
@@ -143,15 +143,15 @@ fn flag_address(process: &ConductorProcess, flag: &str) -> Result<RpcAddress, Fa
         })
 }
 
-impl Destination {
+impl ReplayDestination {
     /// Returns the state directory of the local op-conductor, if the addresses are its own.
     pub(super) fn local_dir(&self) -> Option<&Path> {
         self.local.as_ref()?.dir.as_deref()
     }
 
-    pub(super) fn node(&self) -> Node {
+    pub(super) fn node(&self) -> L2Node {
         let root = self.local.as_ref().map(|process| process.root.clone());
-        Node::new(self.op_node.clone(), self.client.clone(), root)
+        L2Node::new(self.op_node.clone(), self.client.clone(), root)
     }
 
     /// Runs `work` in the network namespace in which the addresses are valid.
@@ -171,7 +171,7 @@ impl Destination {
 
     /// Returns a destination that stays valid when op-conductor restarts. The namespaces of a
     /// container do not.
-    pub(super) fn into_lasting(mut self) -> Result<Destination, Failure> {
+    pub(super) fn into_lasting(mut self) -> Result<ReplayDestination, Failure> {
         let Some(process) = self.local.take() else {
             return Ok(self);
         };

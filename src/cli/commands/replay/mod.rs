@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 use clap::Args;
-use destination::{Destination, DestinationOptions};
+use destination::{DestinationOptions, ReplayDestination};
 
 use super::log::open::open_server;
 use crate::cli::args::shared::FormatOption;
@@ -141,7 +141,7 @@ impl Options {
         &self,
         server_dir: PathBuf,
         saved_dir: Option<PathBuf>,
-        destination: &Destination,
+        destination: &ReplayDestination,
     ) -> Replay {
         Replay {
             server_dir,

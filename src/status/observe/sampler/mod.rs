@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use backend_urls::count_each_sequencer_once;
 pub(super) use clients::BlockLookup;
 use clients::ClientProbe;
-use requests::Destination;
+use requests::RequestDestination;
 
 use super::StatusTimeouts;
 use super::branches::compare_branches;
@@ -67,7 +67,7 @@ pub(super) struct Sampler<'a> {
     request_timeout: Duration,
     started: Instant,
     is_quiet: bool,
-    silent_addresses: SilentAddresses<Destination>,
+    silent_addresses: SilentAddresses<RequestDestination>,
     /// The parents of all heads that were seen.
     ancestry: Ancestry,
     /// The number of each server's latest head, even if its URL was taken to be wrong.

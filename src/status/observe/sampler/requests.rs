@@ -12,7 +12,7 @@ use crate::status::observe::roster::Contact;
 
 /// Something to which every sample sends the same request.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) enum Destination {
+pub(super) enum RequestDestination {
     /// A program can answer one batch while another one hangs, so the batch is part of this.
     Rpc {
         address: RpcAddress,
@@ -43,7 +43,7 @@ impl Sampler<'_> {
         address: &RpcAddress,
         queries: &'static [Query],
     ) -> Result<BatchResponse, NoResponse> {
-        let destination = Destination::Rpc {
+        let destination = RequestDestination::Rpc {
             address: address.clone(),
             netns_pid: contact.namespace().and_then(|local| local.process.pid),
             queries,
@@ -79,7 +79,7 @@ impl Sampler<'_> {
     }
 
     pub(super) fn poll_raft_port(&self, endpoints: Vec<SocketAddr>) -> PortState {
-        let destination = Destination::RaftPort(endpoints.clone());
+        let destination = RequestDestination::RaftPort(endpoints.clone());
         let timeout = self.timeouts.request;
         let state = self.silent_addresses.send(&destination, timeout, move || {
             let started = Instant::now();
