@@ -65,6 +65,7 @@ pub(super) fn write_timeline(
         axis.total_seconds
     );
     write_grid(html, &axis, height);
+    write_final_overlap(html, &axis, &events_by_server, height);
     write_check_starts(html, &axis, check_starts, height);
     let images: Vec<&str> = events.iter().filter_map(started_image).collect();
     let mut top = 4.0;
@@ -134,6 +135,39 @@ fn write_grid(html: &mut String, axis: &TimeAxis, height: f64) {
         );
         seconds += interval;
     }
+}
+
+/// Marks the time for which several servers had been sequencing when the run ended.
+///
+/// An overlap that has ended is not marked, because every change of the leader can cause one.
+fn write_final_overlap(
+    html: &mut String,
+    axis: &TimeAxis,
+    events_by_server: &BTreeMap<&str, Vec<&TimelineEvent>>,
+    height: f64,
+) {
+    let mut starts: Vec<Timestamp> = events_by_server
+        .values()
+        .flat_map(|events| sequencing_periods(events, axis.end))
+        .filter(|period| period.end == axis.end)
+        .map(|period| period.start)
+        .collect();
+    starts.sort();
+    let Some(&second_start) = starts.get(1) else {
+        return;
+    };
+    let seconds = axis.seconds_since_start(second_start);
+    let x = axis.x(seconds);
+    _ = writeln!(
+        html,
+        "<rect class=\"overlap\" x=\"{x:.1}\" y=\"0\" width=\"{:.1}\" height=\"{:.1}\"/><text \
+         class=\"overlap\" x=\"{:.1}\" y=\"{:.1}\">More than one sequencer is active for {:.1} s</text>",
+        AXIS_END - x,
+        height - 22.0,
+        AXIS_END - 6.0,
+        height - 29.0,
+        axis.total_seconds - seconds
+    );
 }
 
 /// Appends a vertical line for the beginning of each check, which leads to the check's name.
@@ -284,7 +318,11 @@ impl ServerRow<'_> {
     }
 
     /// Appends a version label wherever the server starts with a different image than before.
+    /// If all servers ran one image, the heading names it.
     fn write_versions(&self, html: &mut String, events: &[&TimelineEvent]) {
+        if self.images.windows(2).all(|pair| pair[0] == pair[1]) {
+            return;
+        }
         let mut previous_image = None;
         for event in events {
             let Some(image) = started_image(event) else {
@@ -386,6 +424,23 @@ mod tests {
         image: String::new(),
     };
 
+    /// Draws the first minute of these events, each of which has its second and its server.
+    fn draw(mut events: Vec<(i64, &str, TimelineEventKind)>) -> String {
+        events.sort();
+        let timeline: Vec<TimelineEvent> = events
+            .into_iter()
+            .map(|(second, server, kind)| TimelineEvent {
+                time: Timestamp::from_second(second).unwrap(),
+                server: server.to_owned(),
+                kind,
+            })
+            .collect();
+
+        let mut html = String::new();
+        write_timeline(&mut html, &timeline, &[], Timestamp::from_second(60).ok());
+        html
+    }
+
     /// Draws a minute in which a sequences from the start and b from 20 s to 40 s, with more
     /// events of a. Returns the intervals of a's sequencing bands.
     fn drawn_intervals(events_of_a: &[(i64, TimelineEventKind)]) -> Vec<String> {
@@ -399,19 +454,7 @@ mod tests {
                 .iter()
                 .map(|(second, kind)| (*second, "a", kind.clone())),
         );
-        events.sort();
-        let timeline: Vec<TimelineEvent> = events
-            .into_iter()
-            .map(|(second, server, kind)| TimelineEvent {
-                time: Timestamp::from_second(second).unwrap(),
-                server: server.to_owned(),
-                kind,
-            })
-            .collect();
-
-        let mut html = String::new();
-        write_timeline(&mut html, &timeline, &[], Timestamp::from_second(60).ok());
-        let mut intervals: Vec<String> = html
+        let mut intervals: Vec<String> = draw(events)
             .split("<title>sequencing from ")
             .skip(1)
             .map(|rest| rest.split_once('<').unwrap().0.replace(".0 s", ""))
@@ -434,6 +477,25 @@ mod tests {
         assert_eq!(drawn_intervals(&stops_late), ["0 to 22"]);
         let never_stops = [(18, Stopped), (25, STARTED), (26, Follower)];
         assert_eq!(drawn_intervals(&never_stops), ["0 to 18", "25 to 60"]);
+    }
+
+    #[test]
+    fn overlap_is_marked_only_if_it_lasts_until_the_end() {
+        let mut events = vec![(0, "a", Sequencing), (20, "b", Sequencing)];
+        assert!(draw(events.clone()).contains("active for 40.0 s"));
+        events.push((22, "a", SequencingStopped));
+        assert!(!draw(events).contains("overlap"));
+    }
+
+    #[test]
+    fn versions_are_labeled_only_if_they_differ() {
+        let [old, new] = ["a:1", "a:2"].map(|image| TimelineEventKind::Started {
+            image: image.to_owned(),
+        });
+        let mut events = vec![(0, "a", old.clone()), (0, "b", old)];
+        assert_eq!(draw(events.clone()).matches("\"version\"").count(), 0);
+        events.push((30, "b", new));
+        assert_eq!(draw(events).matches("\"version\"").count(), 3);
     }
 
     #[test]
