@@ -67,7 +67,7 @@ This build does not include the gate command. To install a build that does, run:
   cargo install --path . --features gate
 You can also use the image that docker/build.sh builds. gate requires Docker.";
 
-/// Bootstrap, inspect, back up and recover the Raft state of op-conductor clusters
+/// Generate, back up and recover op-conductor's Raft state, and test new releases
 ///
 /// `generate` writes the initial state of every server, so that a high-availability cluster starts
 /// without a bootstrap server and elects the leader that you choose. `info`, `verify` and `status`

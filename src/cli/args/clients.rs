@@ -15,9 +15,9 @@ pub(super) const HEADER_FLAG: &str = "--rpc-header";
 /// The flags of the execution clients that `restore` compares the unsafe head with.
 #[derive(Debug, clap::Args)]
 pub(crate) struct ClientOptions {
-    /// Execution client to compare the restored unsafe head with, as URL or ID=URL,... The restore
-    /// is refused if a client has blocks that the backup lacks, or if all are more than one block
-    /// behind. Repeatable
+    /// Execution client to compare the restored unsafe head with. Pass a URL, or ID=URL for each
+    /// server. The restore is refused if a client has blocks that the backup lacks, or if all are
+    /// more than one block behind. Repeatable
     #[arg(long, value_name = "URL")]
     execution_rpc: Vec<Secret>,
 

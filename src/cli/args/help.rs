@@ -52,7 +52,7 @@ const COMMAND_FLAGS: [(&str, &str); 21] = [
     ("gate", "sample target upgrade junit html format"),
     (
         "generate",
-        "nodes members network initial-leader execution-rpc output-dir dry-run force only",
+        "nodes members network initial-leader unsafe-head execution-rpc output-dir dry-run force",
     ),
     ("handover", "from to conductor follower"),
     ("log", ""),

@@ -40,7 +40,7 @@ must contain an SSZ envelope or a response of engine_getPayload.";
 #[derive(Debug, Clone, clap::Args)]
 #[command(next_help_heading = "Unsafe head")]
 pub(crate) struct HeadOptions {
-    /// File to read the unsafe head from, or - for standard input
+    /// File to read the unsafe head from (- for standard input)
     ///
     /// The file must contain an SSZ envelope, or the JSON response of engine_getPayloadV3,
     /// engine_getPayloadV4 or eth_getBlockByNumber (with full transactions).

@@ -119,6 +119,8 @@ fn short_help_fits_on_one_screen() {
             .expect_exit(0)
             .stdout;
         assert!(text.contains("Usage: op-conductor-init"), "{text}");
+        // A description that is cut inside `...` ends with two dots.
+        assert!(!text.contains(",..\n"), "{text}");
         if text.lines().count() >= 24 || text.lines().any(|line| line.chars().count() > 80) {
             too_large += &text;
         }
@@ -164,7 +166,16 @@ fn short_help_has_what_the_runbooks_need() {
     for (line, parts) in [
         ("-h", &["explain manual"][..]),
         #[cfg(feature = "gate")]
-        ("gate -h", &["--sample", "--upgrade <", "--format <"]),
+        (
+            "gate -h",
+            &[
+                "--sample",
+                "--upgrade <",
+                "--conductor-settings ",
+                "--format <",
+            ],
+        ),
+        ("generate -h", &["--unsafe-head <", "--execution-rpc <"]),
         ("recover -h", &["Recover from a lost quorum"]),
         (
             "recover plan -h",

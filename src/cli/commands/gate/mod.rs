@@ -59,16 +59,16 @@ const LEFTOVER_QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 const HELP: &str = "\
 Examples:
+  Test the upgrade between two versions of your rendered manifests:
+    op-conductor-init gate --sample --old-conductor-settings old.yaml \\
+      --conductor-settings new.yaml
+
   Test generated state in CI:
     op-conductor-init gate ./raft-state --junit gate.xml
 
   Test any image on the latest backup, and keep it running for a minute:
     op-conductor-init gate /backups --soak 60s \\
       --target example.org/op-conductor:v1.20.0
-
-  Test the upgrade between two versions of your rendered manifests:
-    op-conductor-init gate --sample --old-conductor-settings old.yaml \\
-      --conductor-settings new.yaml
 
   Test the upgrade to your own build, and its rollback:
     op-conductor-init gate ./raft-state --upgrade v0.9.4.../op-conductor \\

@@ -83,8 +83,8 @@ pub(crate) struct Options {
     #[arg(long, value_name = "ID")]
     only: Option<String>,
 
-    /// Execution client to compare with the plan, as URL or ID=URL,... A client with an id may be
-    /// down. The client of the local op-conductor is always compared. Repeatable
+    /// Execution client to compare with the plan. Pass a URL, or ID=URL for each server. A client
+    /// with an id may be down. The client of the local op-conductor is always compared. Repeatable
     #[arg(long, value_name = "URL")]
     execution_rpc: Vec<Secret>,
 
