@@ -80,15 +80,15 @@ pub(super) fn check_split_brain(
 fn describe_fix(ids_with_inputs: &[&str], has_unlisted_members: bool) -> String {
     if !ids_with_inputs.is_empty() {
         format!(
-            "do not delete the inputs of {}, which may have the latest blocks. Allow this check if \
-             no old member can start from a disk that is not an input of this plan. Otherwise, give \
+            "do not delete the inputs of {}, which may have the latest blocks. Allow this check \
+             once all other disks of the old members are wiped, or off for good. Otherwise, give \
              every member a new address",
             ids_with_inputs.join(", ")
         )
     } else if has_unlisted_members {
-        "the source server may not list all old members. Allow this check if none of them can \
-         start from a disk that is not an input of this plan, or if every member has an address \
-         that they do not know"
+        "the source server may not list all old members. Allow this check once their disks, except \
+         the inputs, are wiped or off for good, or if every member has an address that they do not \
+         know"
             .to_owned()
     } else {
         "confirm that this state is gone or cannot start, and allow this check. Otherwise, give \
