@@ -65,7 +65,7 @@ fn deadline_stays_while_the_new_release_has_it() {
 
 #[test]
 fn release_outside_the_table_or_before_its_notes_is_not_compared() {
-    for name in ["v0.9.2", "v0.9.3-rc.1", "v0.9.6-rc.2", "v0.10.0"] {
+    for name in ["v0.9.2", "v0.9.3-rc.1", "v0.9.6-rc.2", "v0.99.0"] {
         let release = name.parse().unwrap();
         assert!(ReleaseChanges::between(release, Release::gate_default()).is_err());
         assert!(ReleaseChanges::between(Release::gate_default(), release).is_err());

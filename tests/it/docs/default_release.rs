@@ -98,6 +98,13 @@ fn nothing_is_pinned_to_an_earlier_default_release() {
 }
 
 #[test]
+fn readme_names_the_latest_release_as_supported() {
+    let readme = fs::read_to_string("README.md").unwrap();
+    let end_of_range = format!(" to {}]", Release::latest().name);
+    assert!(readme.contains(&end_of_range), "{end_of_range}");
+}
+
+#[test]
 fn search_finds_the_pins_of_the_default_release() {
     let pins = find_pins(Release::gate_default().name);
     for path in [

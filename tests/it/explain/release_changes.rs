@@ -53,7 +53,7 @@ fn every_spelling_of_two_releases_has_the_same_answer() {
 fn release_without_data_is_an_error_that_names_gate() {
     for (query, release) in [
         ("v0.9.2..v0.9.4", "v0.9.2"),
-        ("v0.9.4..v0.10.0", "v0.10.0"),
+        ("v0.9.4..v0.99.0", "v0.99.0"),
         ("v0.9.4..fork:dev", "fork:dev"),
         ("v0.9.4..", "\"\""),
     ] {
