@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs `gate` on a release whose former leader keeps sequencing, and saves the verdict and the timeline of its HTML report as gate-report.png.
+# Runs `gate` on a release whose former leader keeps sequencing, and saves its whole HTML report as gate-report.png.
 # It needs Go, Docker and Chromium. PROGRAM names a build of op-conductor-init with `gate`.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -29,10 +29,13 @@ if [ "$status" != 1 ]; then
     exit 1
 fi
 
-# The picture shows the timeline, which the report folds, instead of the table of checks and the notes.
-echo '<style>table, dl, section > p { display: none }</style>' >>"$scratch/report.html"
+# Unfold the timeline, and let the page report its height in its title.
 sed -i 's/<details><summary>Timelines/<details open><summary>Timelines/' "$scratch/report.html"
-flags=(--headless --disable-gpu --disable-background-networking --hide-scrollbars --user-data-dir="$scratch/profile")
+echo '<script>document.title = document.documentElement.scrollHeight</script>' >>"$scratch/report.html"
+flags=(--headless --disable-gpu --disable-quic --no-first-run --disable-background-networking --disable-component-update --disable-sync
+    --hide-scrollbars --user-data-dir="$scratch/profile")
 # Chromium does not start as root with its sandbox.
 [ "$(id -u)" != 0 ] || flags+=(--no-sandbox)
-chromium "${flags[@]}" --window-size=1000,780 --screenshot=docs/images/gate-report.png "file://$scratch/report.html" 2>/dev/null
+height=$(chromium "${flags[@]}" --window-size=1000,600 --dump-dom "file://$scratch/report.html" 2>/dev/null |
+    sed -n 's/.*<title>\([0-9][0-9]*\)<\/title>.*/\1/p')
+chromium "${flags[@]}" --window-size="1000,$height" --screenshot=docs/images/gate-report.png "file://$scratch/report.html" 2>/dev/null

@@ -2,11 +2,14 @@
 //!
 //! In each history a cluster runs for a while, some of its disks are changed, `verify` checks the
 //! state, and then all servers boot again. If `verify` has no findings, the boot must lose no
-//! block, and the first leader must be one that `verify` predicted.
+//! block, and the first leader must be one that `verify` predicted, or a removed server that it
+//! warned against starting. Intact state must have no error, and at most 1 in 100 forecasts may be
+//! too pessimistic. A forecast does not count as pessimistic if the cluster works only because a
+//! member with a loopback address wins the election.
 //!
 //! The oracle's `history` subcommand runs the clusters, on raft 1.7.3 and 1.8.0. The environment
 //! variables `CLUSTER_HISTORIES` and `CLUSTER_SEED` set the number of histories and the first seed.
-//! docs/development/differential-testing.md explains the results of a long run.
+//! docs/development/differential-testing.md lists the harm that no file can show.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;

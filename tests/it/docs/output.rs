@@ -278,8 +278,11 @@ impl Host {
     /// Runs documented commands in a shell. The `stdout` of the result has both streams, as a
     /// terminal shows them.
     fn run_shell(&self, commands: &str) -> RunOutput {
-        let script = commands.replace("cargo run --", "op-conductor-init");
-        let script = script.replace(DOCUMENTED_CLIENT_URL, &self.client_url);
+        let mut script = commands.replace("cargo run --", "op-conductor-init");
+        for number in 1..=SERVERS.len() {
+            let documented_url = format!("http://seq-{number}.example:8545");
+            script = script.replace(&documented_url, &self.client_url);
+        }
         let terminal = tempfile::NamedTempFile::new().unwrap();
         let stdout = terminal.reopen().unwrap();
         let stderr = stdout.try_clone().unwrap();
@@ -342,7 +345,10 @@ fn readme_shows_the_output_of_the_quick_start() {
 
     let mut readme = Document::open("README.md");
     readme.run(&host, "cargo run -- generate", 0);
+    readme.run(&host, "op-conductor-init generate", 0);
     readme.run(&host, "op-conductor-init backup", 0);
+    // The plan needs the reader's confirmation, as the README says.
+    readme.run(&host, "op-conductor-init recover plan", 1);
     readme.finish();
 }
 

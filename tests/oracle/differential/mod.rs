@@ -3,11 +3,12 @@
 //!
 //! The Go side is the oracle's `judge` subcommand. It reads the stores with raft-boltdb, starts
 //! Raft, writes a few entries and runs the check of bbolt 1.4.3, each on a copy and in a child
-//! process.
+//! process. That check runs last, because it also reports harmless problems that a commit repairs.
 //!
 //! The environment variables `DIFFERENTIAL_COUNT` and `DIFFERENTIAL_SEED` set the number of cases
 //! and the seed. `DIFFERENTIAL_ONLY=N` runs only case N and keeps its directory.
-//! docs/development/differential-testing.md explains the results of a long run.
+//! A disagreement about swapped pages may not reproduce, because bbolt panics on them
+//! nondeterministically.
 
 mod directory;
 mod fixtures;
