@@ -54,6 +54,9 @@ async fn upload_files(
     spec: &ContainerSpec<'_>,
 ) -> Result<FileOwner, Error> {
     let owner = find_file_owner(docker, container, spec.image).await?;
+    if spec.data_dir.is_none() && spec.files.is_empty() {
+        return Ok(owner);
+    }
     let mut archive = ArchiveBuilder::new(owner)?;
     if let Some(DataDir {
         path,
