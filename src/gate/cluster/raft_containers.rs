@@ -302,7 +302,7 @@ impl Cluster {
         match container.download(&path, destination).await {
             // Docker uses the same status for a container that no longer exists.
             Err(Error::Docker(error))
-                if is_not_found(&error) && container.exit_code().await.is_ok() =>
+                if is_not_found(&error) && container.is_running().await.is_ok() =>
             {
                 Err(Error::DirectoryMissing {
                     node: id.to_owned(),

@@ -1,6 +1,7 @@
 //! Starts, stops and inspects a single container.
 
 mod create;
+mod exit_watch;
 mod logs;
 mod spec;
 
@@ -17,6 +18,7 @@ use bollard::query_parameters::{
 };
 use futures_util::TryStreamExt;
 
+use self::exit_watch::ExitWatch;
 pub(super) use self::logs::{LogLine, OutputStream, format_log_section, redact_log_line};
 use self::logs::{append_frame, parse_log_lines};
 use self::spec::port_key;
@@ -45,6 +47,8 @@ pub(super) struct Container {
     pub owner: FileOwner,
     /// The published address of the RPC port, once it is known. Each start gets another one.
     published_address: Mutex<Option<String>>,
+    /// The watch of the current run, once [`Container::exit_code`] has found the container running.
+    exit_watch: Mutex<Option<ExitWatch>>,
     /// The number of lines that the container printed before its last start.
     earlier_line_count: AtomicUsize,
     /// Whether the container's log is known to contain Raft's state changes.
@@ -70,6 +74,7 @@ impl Container {
             rpc_port: spec.image.rpc_port,
             owner,
             published_address: Mutex::default(),
+            exit_watch: Mutex::default(),
             earlier_line_count: AtomicUsize::new(0),
             logs_raft_states: AtomicBool::new(false),
         })
@@ -121,6 +126,7 @@ impl Container {
             .build();
         let result = self.docker.stop_container(&self.name, Some(options)).await;
         self.forget_published_address();
+        *lock(&self.exit_watch) = None;
         Ok(result?)
     }
 
@@ -158,17 +164,26 @@ impl Container {
         Ok(details.state.unwrap_or_default())
     }
 
-    /// Returns the exit code, or `None` while the container is running.
+    /// Returns the exit code, or `None` until the daemon has reported an exit. This is cheap enough
+    /// for polling.
     pub(super) async fn exit_code(&self) -> Result<Option<i64>, Error> {
+        if lock(&self.exit_watch)
+            .as_ref()
+            .is_some_and(ExitWatch::is_pending)
+        {
+            return Ok(None);
+        }
         let state = self.state().await?;
         if state.running == Some(true) {
+            *lock(&self.exit_watch) = Some(ExitWatch::start(&self.docker, &self.name));
             return Ok(None);
         }
         Ok(state.exit_code)
     }
 
+    /// Asks the daemon whether the container is running.
     pub(super) async fn is_running(&self) -> Result<bool, Error> {
-        Ok(self.exit_code().await?.is_none())
+        Ok(self.state().await?.running == Some(true))
     }
 
     /// Returns whether the kernel killed the container because memory ran out.
