@@ -54,8 +54,25 @@ pub(crate) enum ClusterRole {
     First,
     /// The cluster runs beside the first one, and has a timeline of its own.
     Second,
+    /// Like `Second`.
+    Third,
     /// The cluster has real op-nodes. It starts after the first one, and continues its timeline.
     RealStack,
+}
+
+impl ClusterRole {
+    /// The roles of the clusters that run at the same time, in their order.
+    pub(crate) const CONCURRENT: [ClusterRole; 3] =
+        [ClusterRole::First, ClusterRole::Second, ClusterRole::Third];
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            ClusterRole::First => "first",
+            ClusterRole::Second => "second",
+            ClusterRole::Third => "third",
+            ClusterRole::RealStack => "real stack",
+        }
+    }
 }
 
 /// The beginning of a check on one cluster.

@@ -4,17 +4,17 @@ use std::path::Path;
 
 use tokio::time::Instant;
 
-use super::{CheckContext, CheckResult, DetailSuffix, Side};
+use super::{CheckContext, CheckResult, ClusterPurpose, DetailSuffix, Side};
 use crate::durable::temp_dir;
 use crate::gate::cluster::conductor_image::{ConductorImage, parse_flag_name};
 use crate::gate::cluster::node_spec::NodeSpec;
 use crate::gate::container::Storage;
 use crate::gate::settings::Phase;
-use crate::gate::{Error, Job, SampleBlock, Target};
+use crate::gate::{Error, Job, SampleBlock, StateCopy, Target};
 
 /// Flags that make op-conductor take a snapshot soon after every block, and truncate its log.
 pub(in crate::gate) const SNAPSHOT_FLAGS: [&str; 3] = [
-    "--raft.snapshot-interval=500ms",
+    "--raft.snapshot-interval=100ms",
     "--raft.snapshot-threshold=1",
     "--raft.trailing-logs=4",
 ];
@@ -55,11 +55,41 @@ impl Profile {
     }
 }
 
+impl ClusterPurpose {
+    /// Returns the phase of the cluster's first start.
+    pub(in crate::gate) fn first_phase(self) -> Phase {
+        match self {
+            ClusterPurpose::General => Phase::Boot,
+            ClusterPurpose::Snapshots => Phase::Checks,
+        }
+    }
+
+    /// Returns the additional flags of the cluster's first start. Frequent snapshots must wait until
+    /// the state has an unsafe head, because a snapshot has no other content.
+    pub(in crate::gate) fn first_flags(self, state: &StateCopy) -> &'static [&'static str] {
+        if self == ClusterPurpose::Snapshots && state.head.is_some() {
+            &SNAPSHOT_FLAGS
+        } else {
+            state.required_flags()
+        }
+    }
+}
+
 impl<'a> CheckContext<'a> {
-    /// Returns whether the first start has one of the user's settings that the checks override.
-    pub(super) fn boots_with_overridden_settings(&self) -> bool {
-        let overridden = self.old_program.settings.overridden(Phase::Checks);
-        !overridden.is_empty() && !self.cluster.has_real_stack()
+    /// Returns the profile that has the same effect as the settings of the first start.
+    pub(super) fn first_profile(&self) -> Profile {
+        let has_overrides = !self
+            .old_program
+            .settings
+            .overridden(Phase::Checks)
+            .is_empty();
+        match self.purpose {
+            ClusterPurpose::General if has_overrides && !self.cluster.has_real_stack() => {
+                Profile::Boot
+            }
+            ClusterPurpose::Snapshots if !self.awaits_head => Profile::FrequentSnapshots,
+            ClusterPurpose::General | ClusterPurpose::Snapshots => self.running_profile(),
+        }
     }
 
     /// Returns the profile for a check that needs no settings of its own.

@@ -3,7 +3,7 @@
 
 use super::block::BlockSize;
 use super::launch::Profile;
-use super::{CheckContext, CheckResult, Side, skip};
+use super::{CheckContext, CheckResult, ClusterPurpose, Side, skip};
 
 /// The voters of a cluster in which one voter runs another release than the rest.
 struct Mixture {
@@ -79,8 +79,11 @@ impl CheckContext<'_> {
             .await?;
         self.send_snapshot(&minority, &majority, BlockSize::Small)
             .await?;
-        // A release that cannot start on these snapshots fails here, and not in the next step.
-        self.use_profile(Profile::Checks).await?;
+        // If the next step would restart all servers, a release that cannot start on these snapshots
+        // must fail here instead.
+        if self.purpose == ClusterPurpose::General {
+            self.use_profile(Profile::Checks).await?;
+        }
         Ok(format!(
             "{} and {} each sent a snapshot to the other",
             self.describe_server(&minority),

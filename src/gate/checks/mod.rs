@@ -39,7 +39,7 @@ pub(super) use large_state::has_large_state;
 use launch::PAUSED_FLAG;
 pub(super) use launch::SNAPSHOT_FLAGS;
 pub(crate) use plan::UntestedCheck;
-pub(super) use plan::{Plan, PlannedCheck, assign_to_clusters};
+pub(super) use plan::{Assignment, ClusterPurpose, Plan, PlannedCheck, assign_to_clusters};
 use serde_json::{Value, json};
 pub(super) use state::check_state;
 pub(crate) use table::CheckKind;
@@ -173,6 +173,12 @@ impl SavedState {
     }
 }
 
+/// A cluster whose servers have just been started.
+pub(super) struct StartedCluster {
+    pub servers: ConductorCluster,
+    pub purpose: ClusterPurpose,
+}
+
 /// A running cluster, and what the checks have observed so far.
 ///
 /// Each check continues on the cluster that the previous one left, so the checks must run in the
@@ -186,6 +192,7 @@ pub(super) struct CheckContext<'a> {
     new_program: &'a ConductorImage,
     options: GateOptions,
     pub cluster: ConductorCluster,
+    purpose: ClusterPurpose,
     /// The first leader. `boot` sets it.
     first_leader: Option<Campaign>,
     /// The time from which the first leader could start its sequencer.
@@ -233,7 +240,7 @@ impl<'a> CheckContext<'a> {
         programs: &'a [ConductorImage],
         options: GateOptions,
         accepted: &'a AcceptedNames,
-        cluster: ConductorCluster,
+        cluster: StartedCluster,
         observations: &'a Mutex<Observations>,
     ) -> CheckContext<'a> {
         let old_program = &programs[0];
@@ -246,7 +253,8 @@ impl<'a> CheckContext<'a> {
             new_program,
             options,
             profile: Profile::Boot,
-            cluster,
+            cluster: cluster.servers,
+            purpose: cluster.purpose,
             first_leader: None,
             elected_at: Instant::now(),
             awaits_head,
@@ -265,9 +273,7 @@ impl<'a> CheckContext<'a> {
             missing_capabilities: Mutex::default(),
             isolated_logs: String::new(),
         };
-        if !context.boots_with_overridden_settings() {
-            context.profile = context.running_profile();
-        }
+        context.profile = context.first_profile();
         context
     }
 
@@ -311,9 +317,16 @@ impl<'a> CheckContext<'a> {
     /// Gives the servers the state, the releases and the settings that `check` is meant to test.
     async fn prepare_cluster(&mut self, check: PlannedCheck) -> CheckResult<()> {
         let properties = check.kind.properties();
+        let is_for_snapshots = self.purpose == ClusterPurpose::Snapshots;
+        if is_for_snapshots && self.last_block().is_none() {
+            self.commit_first_block().await?;
+        }
         match properties.servers {
             Servers::AsBooted | Servers::AsLeft => return Ok(()),
             Servers::Snapshotting => self.replace_large_state().await?,
+            Servers::Running if is_for_snapshots && properties.stage == Stage::Upgrade => {
+                self.use_profile(Profile::FrequentSnapshots).await?;
+            }
             Servers::Restarting if self.profile == Profile::StartsPaused => {
                 self.replace_large_state().await?;
             }
@@ -335,6 +348,17 @@ impl<'a> CheckContext<'a> {
         while self.upgraded.len() < upgraded_count {
             self.replace_next_server(Side::New).await?;
         }
+        Ok(())
+    }
+
+    /// Leaves a new cluster as the checks of the first start do, without their fixed waits.
+    async fn commit_first_block(&mut self) -> CheckResult<()> {
+        self.check_boot().await?;
+        self.check_members().await?;
+        if self.awaits_head {
+            self.check_sequencing().await?;
+        }
+        self.check_next_block().await?;
         Ok(())
     }
 

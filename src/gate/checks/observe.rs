@@ -12,7 +12,9 @@ use super::proxied_requests::THROTTLE_METHOD;
 use super::refusal::{
     is_dial_failure, is_http_failure, is_not_served, is_unknown_method, refusal_message,
 };
-use super::{CheckContext, CheckKind, CheckResult, Job, Side, ensure_running, fail};
+use super::{
+    CheckContext, CheckKind, CheckResult, ClusterPurpose, Job, Side, ensure_running, fail,
+};
 use crate::gate::cluster::stub_control::{CallFailure, StubFault};
 use crate::gate::interface::{MetricEvent, ObservedRelease};
 use crate::gate::{POLL_INTERVAL, lock, poll_until};
@@ -109,6 +111,7 @@ impl CheckContext<'_> {
             self.probe_capabilities(&leader).await?;
         }
         if self.options.checks.includes(CheckKind::Unhealthy)
+            && self.purpose == ClusterPurpose::General
             && self.observe(&leader, |old| {
                 old.metrics.awaits(MetricEvent::LeadershipTransfer)
             })

@@ -1,12 +1,15 @@
 //! Chooses the checks of a job from the table, and divides them between the job's clusters.
 //!
-//! To save time, a second cluster starts on the same state, and runs the checks from `follower` to
-//! `quorum` beside the first one. In an upgrade, the second cluster also runs `restart`, `crash`
-//! and `vote`. Its servers are upgraded too, but it skips the `mixed-*` checks and the rollback.
-//! The report names the first failure in the usual order of the checks.
+//! The checks mostly wait for elections and health checks, so up to three clusters start on the same
+//! state, and share the checks as the table says. Each cluster is upgraded. The report names the first
+//! failure in the usual order of the checks.
 //!
-//! There is no second cluster with `--keep` or `--stack real`, if a log file has 64 MiB or more, or
-//! if `--checks` leaves one of the clusters without checks of its own.
+//! The third cluster has the gate's snapshot settings from its first start until `membership`, because
+//! each change of the settings costs a restart of all servers and an election. `own-log` and the rollback
+//! do not run with those settings, because a recent snapshot would hide the loss of the log.
+//!
+//! A cluster does not start if `--checks` leaves it without checks of its own. There is only one cluster
+//! with `--keep` or `--stack real`, or if a log file has 64 MiB or more.
 
 use std::fmt;
 
@@ -153,39 +156,81 @@ fn omission_reason(kind: CheckKind, job: &Job, options: GateOptions) -> Option<&
     }
 }
 
-/// Divides `checks` between two clusters that run at the same time, or leaves them to one cluster if
-/// the other would have no work of its own. Each list keeps the order of `checks`.
-pub(in crate::gate) fn assign_to_clusters(
-    checks: &[PlannedCheck],
-    job: &Job,
-) -> Vec<Vec<PlannedCheck>> {
-    let mut first = Vec::new();
-    let mut second = Vec::new();
-    for &check in checks {
-        match check.kind.properties().clusters {
-            Clusters::SecondInUpgrade if matches!(job, Job::Upgrade(_)) => second.push(check),
-            Clusters::Second => second.push(check),
-            Clusters::First | Clusters::SecondInUpgrade | Clusters::Own => first.push(check),
-            Clusters::Each => {
-                first.push(check);
-                second.push(check);
-            }
-        }
-    }
+/// The work of one cluster.
+#[derive(Debug)]
+pub(in crate::gate) struct Assignment {
+    pub purpose: ClusterPurpose,
+    /// The checks, in the order of the report.
+    pub checks: Vec<PlannedCheck>,
+}
 
-    if tests_release(&first) && tests_release(&second) {
-        vec![first, second]
-    } else {
-        vec![checks.to_vec()]
+/// The kind of checks for which a cluster is started.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::gate) enum ClusterPurpose {
+    /// The cluster starts with the user's settings, and can run any check.
+    General,
+    /// The cluster starts with frequent snapshots, and keeps them while it is upgraded.
+    Snapshots,
+}
+
+impl Assignment {
+    /// Leaves all `checks` to one cluster.
+    pub(in crate::gate) fn general(checks: Vec<PlannedCheck>) -> Assignment {
+        Assignment {
+            purpose: ClusterPurpose::General,
+            checks,
+        }
     }
 }
 
-/// Returns whether a cluster that runs `checks` has work beyond its start and its upgrade.
-fn tests_release(checks: &[PlannedCheck]) -> bool {
-    checks.iter().any(|check| {
-        let properties = check.kind.properties();
-        properties.stage == Stage::Release && properties.clusters != Clusters::Own
-    })
+/// Divides `checks` between the clusters that have work of their own. The first of them also gets the
+/// checks of those that do not start.
+pub(in crate::gate) fn assign_to_clusters(checks: &[PlannedCheck], job: &Job) -> Vec<Assignment> {
+    let mut started = vec![Clusters::First, Clusters::Second, Clusters::Third];
+    started.retain(|&cluster| {
+        checks
+            .iter()
+            .any(|check| clusters_of(check.kind, job) == cluster && justifies_cluster(check.kind))
+    });
+    if started.len() < 2 {
+        return vec![Assignment::general(checks.to_vec())];
+    }
+
+    let mut assignments = Vec::new();
+    for &cluster in &started {
+        let mut checks = checks.to_vec();
+        checks.retain(|check| match clusters_of(check.kind, job) {
+            Clusters::Each => true,
+            Clusters::FirstAndSecond => cluster != Clusters::Third,
+            owner if started.contains(&owner) => cluster == owner,
+            _ => cluster == started[0],
+        });
+        let purpose = if cluster == Clusters::Third {
+            ClusterPurpose::Snapshots
+        } else {
+            ClusterPurpose::General
+        };
+        assignments.push(Assignment { purpose, checks });
+    }
+    assignments
+}
+
+/// Returns the clusters that run a check of `job`, if all three start.
+fn clusters_of(kind: CheckKind, job: &Job) -> Clusters {
+    match (kind.properties().clusters, job) {
+        (Clusters::SecondInUpgrade, Job::Upgrade(_)) => Clusters::Second,
+        (Clusters::SecondInUpgrade, Job::Boot(_)) => Clusters::First,
+        (clusters, _) => clusters,
+    }
+}
+
+/// Returns whether a check is reason enough to start its cluster.
+fn justifies_cluster(kind: CheckKind) -> bool {
+    let properties = kind.properties();
+    if properties.clusters == Clusters::Third {
+        return kind.overrides_snapshot_settings();
+    }
+    properties.selection != Selection::Always
 }
 
 #[cfg(test)]
@@ -228,25 +273,44 @@ mod tests {
             ..GateOptions::default()
         };
         let clusters = assign_to_clusters(&Plan::new(job, options, 1).checks, job);
-        let lines = clusters
-            .iter()
-            .map(|checks| Vec::from_iter(checks.iter().map(ToString::to_string)).join(" "));
+        let lines = clusters.iter().map(|cluster| {
+            Vec::from_iter(cluster.checks.iter().map(ToString::to_string)).join(" ")
+        });
         Vec::from_iter(lines).join("\n")
     }
 
     #[test]
-    fn second_cluster_gets_the_new_release_and_verifies_its_own_state() {
+    fn each_cluster_gets_the_new_release_and_verifies_its_own_state() {
         let upgrade = Job::Upgrade("v0.9.3..v0.9.4".parse().unwrap());
-        insta::assert_snapshot!(describe_clusters(&upgrade, "failover,catch-up"), @r"
-        state boot first-leader members health sequencing next-block upgrade-1 new-health catch-up rollback-1 state-left
+        insta::assert_snapshot!(describe_clusters(&upgrade, "own-log,failover,catch-up"), @r"
+        state boot first-leader members health sequencing next-block upgrade-1 own-log new-health state-left
         state boot first-leader members health sequencing next-block upgrade-1 failover state-left
+        upgrade-1 catch-up rollback-1 rollback-log state-left
         ");
     }
 
     #[test]
-    fn one_cluster_runs_checks_that_would_leave_the_other_idle() {
+    fn first_cluster_that_starts_gets_the_checks_of_those_that_do_not() {
+        let upgrade = Job::Upgrade("v0.9.3..v0.9.4".parse().unwrap());
+        insta::assert_snapshot!(describe_clusters(&upgrade, "failover,catch-up,standalone"), @r"
+        state boot first-leader members health sequencing next-block upgrade-1 new-health failover standalone state-left
+        upgrade-1 catch-up rollback-1 state-left
+        ");
+        insta::assert_snapshot!(describe_clusters(&upgrade, "own-log,proxy,membership"), @r"
+        state boot first-leader members health sequencing next-block upgrade-1 own-log new-health membership rollback-1 rollback-log state-left
+        state boot first-leader members health sequencing next-block upgrade-1 proxy state-left
+        ");
+    }
+
+    #[test]
+    fn one_cluster_runs_checks_that_would_leave_the_others_idle() {
         let job = Job::Boot("v0.9.4".parse().unwrap());
-        for selection in ["none", "proxy,failover,standalone", "crash,membership"] {
+        for selection in [
+            "none",
+            "proxy,unhealthy,standalone",
+            "crash,membership",
+            "snapshot,catch-up",
+        ] {
             assert_eq!(
                 describe_clusters(&job, selection).lines().count(),
                 1,

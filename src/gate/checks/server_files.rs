@@ -53,9 +53,23 @@ impl CheckContext<'_> {
         stored.head == expected || (allows_newer && stored.head.number > expected.number)
     }
 
+    /// Like [`Self::wait_for_state`], but first tries `node`, which is an earlier copy of the files.
+    pub(super) async fn wait_for_later_state(
+        &self,
+        id: &str,
+        node: Node,
+        failure: &str,
+        condition: impl Fn(&Node) -> bool,
+    ) -> CheckResult<Node> {
+        if condition(&node) {
+            return Ok(node);
+        }
+        self.wait_for_state(id, failure, condition).await
+    }
+
     /// Waits until the files of server `id` satisfy `condition`, and returns their content.
     /// `failure` says what the server has failed to do, as in "took no snapshot".
-    pub(super) async fn wait_for_state(
+    async fn wait_for_state(
         &self,
         id: &str,
         failure: &str,

@@ -12,7 +12,7 @@ use super::{CheckContext, CheckResult, Job, fail, skip};
 use crate::state::Node;
 
 /// The value of `--raft.snapshot-interval` in [`SNAPSHOT_FLAGS`].
-const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(500);
+const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(100);
 /// The value of `--raft.trailing-logs` in [`SNAPSHOT_FLAGS`].
 const TRAILING_ENTRY_COUNT: u64 = 4;
 /// The number of blocks that a stopped follower misses, which is more than the log keeps.
@@ -66,7 +66,7 @@ impl CheckContext<'_> {
         followers
     }
 
-    /// Restarts the servers with [`SNAPSHOT_FLAGS`], or skips the check if a release lacks one.
+    /// Gives the servers [`SNAPSHOT_FLAGS`], or skips the check if a release lacks one.
     pub(super) async fn use_frequent_snapshots(&mut self) -> CheckResult<()> {
         for id in &self.state.nodes {
             for flag in SNAPSHOT_FLAGS {
@@ -76,31 +76,34 @@ impl CheckContext<'_> {
         self.use_profile(Profile::FrequentSnapshots).await
     }
 
-    /// Waits until the newest snapshot of every running server contains the last block.
-    async fn wait_for_snapshots(&mut self) -> CheckResult<()> {
+    /// Waits until the newest snapshot of every running server contains the last block. Returns the
+    /// content of their files.
+    async fn wait_for_snapshots(&mut self) -> CheckResult<Vec<Node>> {
+        // Raft waits for up to twice the interval, so an earlier copy would rarely have the snapshot.
+        // (hashicorp/raft util.go `randomTimeout`)
+        sleep(2 * SNAPSHOT_INTERVAL).await;
         let ids = self.cluster.started_ids();
-        try_join_all(ids.iter().map(|id| self.wait_for_snapshot(id))).await?;
+        let nodes = try_join_all(ids.iter().map(|id| self.wait_for_snapshot(id))).await?;
         self.record_replication();
-        Ok(())
+        Ok(nodes)
     }
 
     async fn wait_for_snapshot(&self, id: &str) -> CheckResult<Node> {
         let node = self.wait_for_last_block(id).await?;
         let head_index = node.head.map_or(0, |stored| stored.index);
-        // An earlier copy would rarely have the snapshot, and Docker starts a process for each.
-        sleep(SNAPSHOT_INTERVAL).await;
-        self.wait_for_state(id, "took no snapshot", |node| {
+        self.wait_for_later_state(id, node, "took no snapshot", |node| {
             let newest = node.snapshots.listed.first();
             newest.is_some_and(|snapshot| snapshot.index.0 >= head_index)
         })
         .await
     }
 
-    /// Waits until server `id` has deleted the entry at `index`, and checks that it has kept its
-    /// trailing entries. Without them, every short outage of a follower would cost a snapshot.
-    async fn wait_for_compaction(&self, id: &str, index: u64) -> CheckResult<()> {
+    /// Waits until server `id`, whose files were last read as `node`, has deleted the entry at `index`.
+    /// Checks that it has kept its trailing entries, without which every short outage of a follower
+    /// would cost a snapshot.
+    async fn wait_for_compaction(&self, id: &str, node: Node, index: u64) -> CheckResult<()> {
         let node = self
-            .wait_for_state(id, "did not compact its log", |node| {
+            .wait_for_later_state(id, node, "did not compact its log", |node| {
                 node.log.first.is_none_or(|(first, _)| first.0 > index)
             })
             .await?;
@@ -134,9 +137,9 @@ impl CheckContext<'_> {
             self.commit_block(BlockSize::Small).await?;
         }
         self.withheld_block = Some(self.commit_block_missed_by(receiver, size).await?);
-        self.wait_for_snapshots().await?;
-        for id in self.cluster.started_ids() {
-            self.wait_for_compaction(id, next_index).await?;
+        let nodes = self.wait_for_snapshots().await?;
+        for (id, node) in self.cluster.started_ids().into_iter().zip(nodes) {
+            self.wait_for_compaction(id, node, next_index).await?;
         }
 
         self.move_leadership_to(sender).await?;

@@ -56,20 +56,20 @@ macro_rules! checks {
 
 checks! {
     //            name            method              jobs     stage     selection  subject    clusters         stacks  servers
-    State       = "state",        check_state,        All,     Start,    Always,    Raft,      Each,            Stub,   AsBooted;
-    Boot        = "boot",         check_boot,         All,     Start,    Always,    Raft,      Each,            Stub,   AsBooted;
-    FirstLeader = "first-leader", check_first_leader, All,     Start,    Always,    Raft,      Each,            Stub,   AsBooted;
-    Members     = "members",      check_members,      All,     Start,    Always,    Raft,      Each,            Stub,   AsBooted;
-    Health      = "health",       check_health,       All,     Start,    Always,    Conductor, Each,            Stub,   Running;
-    Sequencing  = "sequencing",   check_sequencing,   All,     Start,    Always,    Conductor, Each,            Stub,   Running;
-    NextBlock   = "next-block",   check_next_block,   All,     Start,    Always,    Raft,      Each,            Stub,   Running;
+    State       = "state",        check_state,        All,     Start,    Always,    Raft,      FirstAndSecond,  Stub,   AsBooted;
+    Boot        = "boot",         check_boot,         All,     Start,    Always,    Raft,      FirstAndSecond,  Stub,   AsBooted;
+    FirstLeader = "first-leader", check_first_leader, All,     Start,    Always,    Raft,      FirstAndSecond,  Stub,   AsBooted;
+    Members     = "members",      check_members,      All,     Start,    Always,    Raft,      FirstAndSecond,  Stub,   AsBooted;
+    Health      = "health",       check_health,       All,     Start,    Always,    Conductor, FirstAndSecond,  Stub,   Running;
+    Sequencing  = "sequencing",   check_sequencing,   All,     Start,    Always,    Conductor, FirstAndSecond,  Stub,   Running;
+    NextBlock   = "next-block",   check_next_block,   All,     Start,    Always,    Raft,      FirstAndSecond,  Stub,   Running;
     Chain       = "chain",        check_chain,        All,     Start,    Always,    Conductor, First,           Real,   Running;
 
     OldSnapshot = "snapshot",     check_snapshot,     Upgrade, Start,    Optional,  Conductor, First,           Any,    Snapshotting;
     Upgrade     = "upgrade",      check_upgrade,      Upgrade, Upgrade,  Always,    Raft,      Each,            Any,    Running;
     MixedLead   = "mixed-lead",   check_mixed_lead,   Upgrade, Mixed,    Optional,  Raft,      First,           Stub,   Running;
     MixedVote   = "mixed-vote",   check_mixed_vote,   Upgrade, Mixed,    Optional,  Raft,      First,           Stub,   Running;
-    MixedSync   = "mixed-sync",   check_mixed_sync,   Upgrade, Mixed,    Optional,  Conductor, First,           Stub,   Snapshotting;
+    MixedSync   = "mixed-sync",   check_mixed_sync,   Upgrade, Mixed,    Optional,  Conductor, Third,           Stub,   Snapshotting;
     OwnLog      = "own-log",      check_own_log,      Upgrade, Upgraded, Optional,  Raft,      First,           Any,    AsLeft;
     NewHealth   = "new-health",   check_health,       Upgrade, Upgraded, Always,    Conductor, First,           Any,    Running;
 
@@ -81,22 +81,22 @@ checks! {
     Behind      = "behind",       check_behind,       All,     Release,  Optional,  Conductor, Second,          Stub,   Running;
     Pause       = "pause",        check_pause,        All,     Release,  Optional,  Conductor, Second,          Stub,   Running;
     Unhealthy   = "unhealthy",    check_unhealthy,    All,     Release,  Optional,  Conductor, Second,          Stub,   Running;
-    Failover    = "failover",     check_failover,     All,     Release,  Optional,  Raft,      Second,          Any,    Running;
-    Quorum      = "quorum",       check_quorum,       All,     Release,  Optional,  Raft,      Second,          Stub,   Running;
+    Failover    = "failover",     check_failover,     All,     Release,  Optional,  Raft,      SecondInUpgrade, Any,    Running;
+    Quorum      = "quorum",       check_quorum,       All,     Release,  Optional,  Raft,      SecondInUpgrade, Stub,   Running;
     Restart     = "restart",      check_restart,      All,     Release,  Optional,  Raft,      SecondInUpgrade, Any,    Running;
-    Crash       = "crash",        check_crash,        All,     Release,  Optional,  Raft,      SecondInUpgrade, Stub,   Restarting;
-    Vote        = "vote",         check_vote,         All,     Release,  Optional,  Raft,      SecondInUpgrade, Stub,   Restarting;
+    Crash       = "crash",        check_crash,        All,     Release,  Optional,  Raft,      First,           Stub,   Restarting;
+    Vote        = "vote",         check_vote,         All,     Release,  Optional,  Raft,      First,           Stub,   Restarting;
     Restored    = "restored",     check_restored,     All,     Release,  Optional,  Conductor, First,           Real,   Running;
-    Snapshot    = "snapshot",     check_snapshot,     Target,  Release,  Optional,  Conductor, First,           Any,    Snapshotting;
-    NewSnapshot = "new-snapshot", check_snapshot,     Upgrade, Release,  Optional,  Conductor, First,           Any,    Snapshotting;
-    OwnSnapshot = "own-snapshot", check_own_snapshot, All,     Release,  Optional,  Conductor, First,           Stub,   Snapshotting;
-    CatchUp     = "catch-up",     check_catch_up,     All,     Release,  Optional,  Conductor, First,           Stub,   Snapshotting;
+    Snapshot    = "snapshot",     check_snapshot,     Target,  Release,  Optional,  Conductor, Third,           Any,    Snapshotting;
+    NewSnapshot = "new-snapshot", check_snapshot,     Upgrade, Release,  Optional,  Conductor, Third,           Any,    Snapshotting;
+    OwnSnapshot = "own-snapshot", check_own_snapshot, All,     Release,  Optional,  Conductor, Third,           Stub,   Snapshotting;
+    CatchUp     = "catch-up",     check_catch_up,     All,     Release,  Optional,  Conductor, Third,           Stub,   Snapshotting;
     // After the snapshot checks, the new member receives a snapshot instead of a log of any length.
-    Membership  = "membership",   check_membership,   All,     Release,  Optional,  Conductor, First,           Stub,   Running;
+    Membership  = "membership",   check_membership,   All,     Release,  Optional,  Conductor, Third,           Stub,   Running;
     Standalone  = "standalone",   check_standalone,   All,     Release,  Optional,  Conductor, Own,             Stub,   Running;
 
-    Rollback    = "rollback",     check_rollback,     Upgrade, Rollback, Always,    Raft,      First,           Any,    Running;
-    RollbackLog = "rollback-log", check_rollback_log, Upgrade, Reverted, Optional,  Raft,      First,           Any,    AsLeft;
+    Rollback    = "rollback",     check_rollback,     Upgrade, Rollback, Always,    Raft,      Third,           Any,    Running;
+    RollbackLog = "rollback-log", check_rollback_log, Upgrade, Reverted, Optional,  Raft,      Third,           Any,    AsLeft;
     StateLeft   = "state-left",   check_final_state,  All,     End,      Always,    Raft,      Each,            Any,    AsLeft;
     // A report has this check only if Docker fails to remove the containers.
     CleanUp     = "clean-up",     check_clean_up,     None,    End,      Always,    Raft,      First,           Stub,   AsLeft;
@@ -162,14 +162,18 @@ pub(super) enum Subject {
     Conductor,
 }
 
-/// The clusters that run a check, if the job starts two.
+/// The clusters that run a check, if the job starts all three.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Clusters {
     First,
     Second,
+    /// The cluster that takes frequent snapshots from its first start.
+    Third,
     /// An upgrade moves the check to the second cluster, because the first runs the mixed checks.
     SecondInUpgrade,
-    /// Each cluster needs the check to start, to get the new release, or to verify its final state.
+    /// The check observes the first start, which only these clusters make with the user's settings.
+    FirstAndSecond,
+    /// Each cluster needs the check to get the new release, or to verify its final state.
     Each,
     /// The check starts servers of its own, and the first cluster only waits for its result.
     Own,
@@ -195,7 +199,7 @@ pub(super) enum Servers {
     /// Like `Running`, but the check begins by restarting all servers. They can therefore keep the
     /// `--paused` flag of an earlier check, which saves a restart.
     Restarting,
-    /// The check itself restarts the servers with the gate's snapshot settings.
+    /// The check itself gives the servers the gate's snapshot settings, unless they have them.
     Snapshotting,
     /// The check only reads the state that the servers have left.
     AsLeft,

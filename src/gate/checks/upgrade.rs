@@ -1,7 +1,7 @@
 //! The `upgrade-N` and `rollback-N` checks. Servers are replaced one at a time, with the leader
 //! last.
 
-use super::{CheckContext, CheckResult, SavedState, Side};
+use super::{CheckContext, CheckResult, ClusterPurpose, SavedState, Side};
 use crate::durable::temp_dir;
 use crate::gate::settings::Phase;
 
@@ -19,6 +19,9 @@ impl CheckContext<'_> {
     pub(super) async fn replace_next_server(&mut self, side: Side) -> CheckResult {
         if side == Side::New && self.upgraded.is_empty() {
             self.observe_old_release().await?;
+        }
+        if self.is_first_step(side) {
+            self.replaced.clear();
         }
         let leader = self.wait_for_leader().await?;
         let id = self.next_server_to_replace(side, &leader);
@@ -39,7 +42,7 @@ impl CheckContext<'_> {
             .settings
             .overridden(Phase::Checks)
             .is_empty();
-        if self.upgraded.is_empty() && has_overrides {
+        if self.upgraded.is_empty() && has_overrides && self.purpose == ClusterPurpose::General {
             self.check_isolated_load(side, std::slice::from_ref(&saved))
                 .await?;
         }
@@ -61,16 +64,18 @@ impl CheckContext<'_> {
         ))
     }
 
+    /// Returns whether no server runs the release of `side` yet.
+    fn is_first_step(&self, side: Side) -> bool {
+        let nodes = &self.state.nodes;
+        nodes.iter().all(|id| self.release_of(id) != side)
+    }
+
     /// Returns the next server that does not yet run the release of `side`.
     ///
     /// The leader comes last. A voter comes first and the nonvoters follow it, so that both
     /// releases have a voter whenever the mixed cluster is tested.
     fn next_server_to_replace(&self, side: Side, leader: &str) -> String {
-        let is_first = self
-            .state
-            .nodes
-            .iter()
-            .all(|id| self.release_of(id) != side);
+        let is_first = self.is_first_step(side);
         self.state
             .nodes
             .iter()

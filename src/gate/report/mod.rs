@@ -256,12 +256,15 @@ pub struct TargetReport {
     /// The names of the checks that only `--stack real` or `--soak` would have added.
     #[serde(skip)]
     pub(super) opt_in_checks: Vec<String>,
-    /// The events of all servers, oldest first. If two clusters ran at the same time, these are the
-    /// events of the first.
+    /// The events of all servers, oldest first. If several clusters ran at the same time, these are
+    /// the events of the first.
     pub timeline: Vec<TimelineEvent>,
-    /// The events of the cluster that ran beside the first one, if there was one.
+    /// The events of the second cluster that ran at the same time, if there was one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) second_timeline: Vec<TimelineEvent>,
+    /// The events of the third one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) third_timeline: Vec<TimelineEvent>,
     /// The beginnings of the checks on each cluster. A cluster can be ahead of the report, so a check
     /// can have begun although an earlier one has failed.
     #[serde(skip)]
@@ -396,6 +399,7 @@ impl TargetReport {
             opt_in_checks: Vec::new(),
             timeline: Vec::new(),
             second_timeline: Vec::new(),
+            third_timeline: Vec::new(),
             check_starts: Vec::new(),
             logs: None,
             kept: None,

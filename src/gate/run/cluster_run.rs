@@ -1,8 +1,8 @@
 //! Runs a list of checks on each of a job's clusters at the same time, and delivers their results in
 //! the order of the report.
 //!
-//! The checks mostly wait for elections and health checks, so two clusters take little longer than
-//! one. A cluster can be ahead of the report. Its results count only if every earlier check passes,
+//! The checks mostly wait for elections and health checks, so several clusters take little longer
+//! than one. A cluster can be ahead of the report. Its results count only if every earlier check passes,
 //! so the first failure does not depend on which cluster is faster.
 
 use std::pin::pin;

@@ -3,6 +3,7 @@
 use futures_util::future::try_join_all;
 
 use crate::durable::temp_dir;
+use crate::gate::checks::{ClusterPurpose, StartedCluster};
 use crate::gate::cluster::conductor_cluster::ConductorCluster;
 use crate::gate::cluster::conductor_image::ConductorImage;
 use crate::gate::cluster::host_fault::{check_peer_is_reachable, check_port_is_reachable};
@@ -12,7 +13,6 @@ use crate::gate::cluster::sequencer_containers::{ChainHead, Sequencer};
 use crate::gate::container::Storage;
 use crate::gate::docker::network::Network;
 use crate::gate::image::Image;
-use crate::gate::settings::Phase;
 use crate::gate::state_copy::StateCopy;
 use crate::gate::{Error, SampleBlock};
 
@@ -22,7 +22,8 @@ pub(super) async fn start_on_stubs(
     network: Network,
     program: &ConductorImage,
     sample: SampleBlock,
-) -> Result<ConductorCluster, Error> {
+    purpose: ClusterPurpose,
+) -> Result<StartedCluster, Error> {
     let stubs = if program.is_raft_only() {
         Vec::new()
     } else {
@@ -35,7 +36,7 @@ pub(super) async fn start_on_stubs(
         }
         None => probe_raft_node(&program.image).await?,
     }
-    start_cluster(network, stubs, state, program).await
+    start_cluster(network, stubs, state, program, purpose).await
 }
 
 /// Starts one stub for each op-conductor.
@@ -65,7 +66,8 @@ pub(crate) async fn start_cluster(
     sequencers: Vec<Sequencer>,
     state: &StateCopy,
     program: &ConductorImage,
-) -> Result<ConductorCluster, Error> {
+    purpose: ClusterPurpose,
+) -> Result<StartedCluster, Error> {
     let mut cluster = ConductorCluster::new(network);
     cluster
         .sequencers
@@ -81,12 +83,15 @@ pub(crate) async fn start_cluster(
     }
     cluster
         .start_nodes(
-            &program.in_phase(Phase::Boot),
+            &program.in_phase(purpose.first_phase()),
             &nodes,
-            state.required_flags(),
+            purpose.first_flags(state),
         )
         .await?;
-    Ok(cluster)
+    Ok(StartedCluster {
+        servers: cluster,
+        purpose,
+    })
 }
 
 /// Checks that the port of a Raft-only node without state can be reached.

@@ -16,8 +16,8 @@ use tokio::time::Instant;
 
 use super::boot_or_upgrade::Job;
 use super::checks::{
-    CheckContext, CheckError, CheckKind, Plan, PlannedCheck, Side, UntestedCheck,
-    assign_to_clusters, check_state, has_large_state,
+    Assignment, CheckContext, CheckError, CheckKind, ClusterPurpose, Plan, PlannedCheck, Side,
+    StartedCluster, UntestedCheck, assign_to_clusters, check_state, has_large_state,
 };
 use super::cluster::conductor_cluster::ConductorCluster;
 use super::cluster::conductor_image::ConductorImage;
@@ -303,7 +303,16 @@ impl Runner<'_> {
         (self.progress)(&format!("{}: starting the servers", self.job));
         let starts = networks
             .into_iter()
-            .map(|network| start_on_stubs(self.state, network, &programs[0], sample));
+            .zip(&assignments)
+            .map(|(network, assignment)| {
+                start_on_stubs(
+                    self.state,
+                    network,
+                    &programs[0],
+                    sample,
+                    assignment.purpose,
+                )
+            });
         let clusters = try_join_all(starts).await?;
         self.run_clusters(self.state, &programs, clusters, assignments, monitor)
             .await?;
@@ -344,10 +353,17 @@ impl Runner<'_> {
 
         let reseeded = self.state.reseed(&head)?;
         (self.progress)(&format!("{}: starting the servers", self.job));
-        let cluster = start_cluster(network, sequencers, &reseeded, &programs[0]).await?;
-        let checks = Vec::from(self.pending.clone());
-        self.run_clusters(&reseeded, programs, vec![cluster], vec![checks], monitor)
-            .await
+        let purpose = ClusterPurpose::General;
+        let cluster = start_cluster(network, sequencers, &reseeded, &programs[0], purpose).await?;
+        let assignment = Assignment::general(self.pending.clone().into());
+        self.run_clusters(
+            &reseeded,
+            programs,
+            vec![cluster],
+            vec![assignment],
+            monitor,
+        )
+        .await
     }
 
     /// Creates a network. If the user asked to keep the containers, later runs do not remove it.
@@ -545,7 +561,7 @@ impl Runner<'_> {
     }
 
     /// Returns the checks of each cluster that runs on stubs.
-    fn assign_stub_checks(&self) -> Vec<Vec<PlannedCheck>> {
+    fn assign_stub_checks(&self) -> Vec<Assignment> {
         let checks = self
             .pending
             .iter()
@@ -555,7 +571,7 @@ impl Runner<'_> {
         // The real stack brings its own second cluster, and a user who keeps the containers wants to
         // inspect the one cluster on which everything has happened.
         if self.options.stack == Stack::Real || self.options.keep || has_large_state(self.state) {
-            return vec![checks];
+            return vec![Assignment::general(checks)];
         }
         assign_to_clusters(&checks, self.job)
     }
@@ -565,8 +581,8 @@ impl Runner<'_> {
         &mut self,
         state: &StateCopy,
         programs: &[ConductorImage],
-        clusters: Vec<ConductorCluster>,
-        assignments: Vec<Vec<PlannedCheck>>,
+        clusters: Vec<StartedCluster>,
+        assignments: Vec<Assignment>,
         monitor: &DaemonMonitor,
     ) -> Result<(), Error> {
         // A job has one target, or two for an upgrade.
@@ -588,7 +604,7 @@ impl Runner<'_> {
         let mut workers = Vec::new();
         let mut standalone_workers = Vec::new();
         let mut results = Vec::new();
-        for (context, checks) in contexts.iter_mut().zip(assignments) {
+        for (context, Assignment { checks, .. }) in contexts.iter_mut().zip(assignments) {
             if checks.contains(&CheckKind::Standalone.into()) {
                 standalone_workers.push(context.prepare_standalone(monitor));
             }
@@ -602,13 +618,11 @@ impl Runner<'_> {
 
         let has_problem = result.is_err() || self.has_failed();
         let mut clusters = Vec::new();
-        for context in contexts {
+        for (context, role) in contexts.into_iter().zip(ClusterRole::CONCURRENT) {
             let role = if context.cluster.has_real_stack() {
                 ClusterRole::RealStack
-            } else if clusters.is_empty() {
-                ClusterRole::First
             } else {
-                ClusterRole::Second
+                role
             };
             self.record_cluster(&context, role, new_program, has_problem)
                 .await;
@@ -703,6 +717,7 @@ impl Runner<'_> {
         match role {
             ClusterRole::First | ClusterRole::RealStack => report.timeline.extend(timeline),
             ClusterRole::Second => report.second_timeline = timeline,
+            ClusterRole::Third => report.third_timeline = timeline,
         }
         for (check, time) in &context.started_checks {
             report.check_starts.push(CheckStart {
@@ -714,8 +729,8 @@ impl Runner<'_> {
 
         if has_problem {
             let logs = report.logs.get_or_insert_default();
-            if role == ClusterRole::Second {
-                *logs += "==== second cluster\n";
+            if matches!(role, ClusterRole::Second | ClusterRole::Third) {
+                *logs += &format!("==== {} cluster\n", role.name());
             }
             *logs += &context.cluster.logs().await;
             *logs += &context.isolated_logs;

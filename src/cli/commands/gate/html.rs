@@ -11,7 +11,7 @@ use super::parts::{
 use super::text::status_symbol;
 use super::timeline_svg::write_timeline;
 use crate::cli::render::html::{self, escape, preformatted, table};
-use crate::gate::{ChangeRow, Check, CheckStart, ClusterRole, RowKind, Status, TargetReport};
+use crate::gate::{ChangeRow, Check, ClusterRole, RowKind, Status, TargetReport};
 
 /// Renders the complete HTML page.
 pub(super) fn render(outcome: &GateOutcome<'_>) -> String {
@@ -219,19 +219,31 @@ fn checks(report: &TargetReport) -> String {
 
 /// Appends the timeline of each cluster, with the checks that began on it.
 fn write_timelines(body: &mut String, report: &TargetReport) {
-    let (second_starts, first_starts): (Vec<&CheckStart>, Vec<&CheckStart>) = report
-        .check_starts
-        .iter()
-        .partition(|start| start.cluster == ClusterRole::Second);
     let end = report.timeline_end;
     if report.second_timeline.is_empty() {
-        write_timeline(body, &report.timeline, &first_starts, end);
+        let starts = Vec::from_iter(&report.check_starts);
+        write_timeline(body, &report.timeline, &starts, end);
         return;
     }
-    body.push_str("<p>The first cluster:</p>\n");
-    write_timeline(body, &report.timeline, &first_starts, end);
-    body.push_str("<p>The second cluster, which ran at the same time:</p>\n");
-    write_timeline(body, &report.second_timeline, &second_starts, end);
+    let timelines = [
+        &report.timeline,
+        &report.second_timeline,
+        &report.third_timeline,
+    ];
+    for (role, timeline) in ClusterRole::CONCURRENT.into_iter().zip(timelines) {
+        if timeline.is_empty() {
+            continue;
+        }
+        let remark = if role == ClusterRole::First {
+            ""
+        } else {
+            ", which ran at the same time"
+        };
+        _ = writeln!(body, "<p>The {} cluster{remark}:</p>", role.name());
+        let mut starts = Vec::from_iter(&report.check_starts);
+        starts.retain(|start| start.cluster == role);
+        write_timeline(body, timeline, &starts, end);
+    }
 }
 
 /// Names the clusters on which `check` began. The text is empty if it used none.
@@ -239,11 +251,10 @@ fn describe_clusters(report: &TargetReport, check: &Check) -> String {
     let mut names = Vec::new();
     for start in &report.check_starts {
         if start.name == check.name {
-            names.push(match start.cluster {
-                _ if check.kind.has_own_servers() => "own servers",
-                ClusterRole::First => "first",
-                ClusterRole::Second => "second",
-                ClusterRole::RealStack => "real stack",
+            names.push(if check.kind.has_own_servers() {
+                "own servers"
+            } else {
+                start.cluster.name()
             });
         }
     }
