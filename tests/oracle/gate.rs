@@ -294,10 +294,12 @@ fn sample_cluster_is_accepted_in_json_and_junit() {
     let target = &report["targets"][0];
     assert_picture_matches_run(pictures[1], &target["timeline"]);
     assert_picture_matches_run(pictures[2], &target["second_timeline"]);
+    assert_picture_matches_run(pictures[3], &target["third_timeline"]);
     for (check, clusters) in [
         ("boot", "first, second"),
         ("proxy", "second"),
         ("crash", "first"),
+        ("catch-up", "third"),
     ] {
         let row = html
             .lines()
@@ -309,6 +311,7 @@ fn sample_cluster_is_accepted_in_json_and_junit() {
         let label = format!(">{check}</text>");
         assert_eq!(pictures[1].contains(&label), clusters.contains("first"));
         assert_eq!(pictures[2].contains(&label), clusters.contains("second"));
+        assert_eq!(pictures[3].contains(&label), clusters.contains("third"));
     }
 }
 
