@@ -29,6 +29,9 @@ const (
 // maxMetricsLen is far more than the metrics of any release.
 const maxMetricsLen = 4 << 20
 
+// hangPollInterval is the time after which a withheld response notices the end of the fault.
+const hangPollInterval = 100 * time.Millisecond
+
 // Each of these types implements one JSON-RPC namespace of one program. go-ethereum's server derives
 // the names of the RPC methods from the names of the Go methods.
 type (
@@ -101,6 +104,10 @@ func (stubAPI) ReadMetrics(address string) (string, error) {
 
 func (stubAPI) ReadFlashblocks(address string) (bool, error) { return readFlashblocks(address) }
 
+// StartSubscriber starts a lasting client of the WebSocket port at address, and returns at once.
+func (a stubAPI) StartSubscriber(address string) { go a.s.subscriber.run(address) }
+func (a stubAPI) Subscriptions() []subscription  { return a.s.subscriber.list() }
+
 func (a adminAPI) ConductorEnabled() bool                { return !a.s.hasFault(conductorDisabled) }
 func (a adminAPI) SequencerActive() bool                 { return a.s.isActive() }
 func (a adminAPI) StartSequencer(hash common.Hash) error { return a.s.startSequencer(hash) }
@@ -141,8 +148,12 @@ func (m minerAPI) SetMaxDASize(maxTxSize, maxBlockSize hexutil.Big) bool {
 	return true
 }
 
-// builderStatus returns the status of rollup-boost's health check, and records each unhealthy one.
-func (s *sequencer) builderStatus() int {
+// builderStatus returns the status of rollup-boost's health check, and records each unhealthy one. While rollup-boost
+// hangs, it waits until the client gives up.
+func (s *sequencer) builderStatus(request *http.Request) int {
+	for s.currentReadings().IsBuilderHanging && request.Context().Err() == nil {
+		time.Sleep(hangPollInterval)
+	}
 	status := s.currentReadings().BuilderStatus
 	if status != http.StatusOK {
 		s.events.record("builder-unhealthy", jsonObject{"status": status})
@@ -152,17 +163,17 @@ func (s *sequencer) builderStatus() int {
 
 // serveBuilderHealth implements rollup-boost's health check, which reports through the HTTP status.
 // (op-conductor/client RollupBoostClient)
-func (s *sequencer) serveBuilderHealth(w http.ResponseWriter, _ *http.Request) {
-	w.WriteHeader(s.builderStatus())
+func (s *sequencer) serveBuilderHealth(w http.ResponseWriter, r *http.Request) {
+	w.WriteHeader(s.builderStatus(r))
 }
 
 // serveBuilderHealthAsJSON implements the newer form of that check.
 // (op-conductor/client RollupBoostNextClient)
-func (s *sequencer) serveBuilderHealthAsJSON(w http.ResponseWriter, _ *http.Request) {
+func (s *sequencer) serveBuilderHealthAsJSON(w http.ResponseWriter, r *http.Request) {
 	names := map[int]string{
 		http.StatusOK:                 "Healthy",
 		http.StatusPartialContent:     "PartialContent",
 		http.StatusServiceUnavailable: "ServiceUnavailable",
 	}
-	_ = json.NewEncoder(w).Encode(jsonObject{"rollup_boost_health": names[s.builderStatus()]})
+	_ = json.NewEncoder(w).Encode(jsonObject{"rollup_boost_health": names[s.builderStatus(r)]})
 }

@@ -1,4 +1,4 @@
-// This file simulates the stream of flashblocks that rollup-boost sends, and a client of that stream.
+// This file simulates the stream of flashblocks that rollup-boost sends, and the clients of that stream.
 
 package main
 
@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -21,6 +22,8 @@ const (
 	sampleLen = 5
 	// silenceTimeout is the time after which the client concludes that no flashblock comes.
 	silenceTimeout = 2 * time.Second
+	// reconnectDelay is the time between two attempts of the lasting client to connect.
+	reconnectDelay = 250 * time.Millisecond
 )
 
 // flashblock returns a message of the stream. It stays below the 32 KiB that op-conductor reads.
@@ -49,11 +52,16 @@ func serveFlashblocks(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// readFlashblocks connects to op-conductor's WebSocket port at address, and returns whether it relays the stream. It
-// fails if a flashblock is changed or left out. (op-conductor/rpc/ws)
-func readFlashblocks(address string) (bool, error) {
+// dialRelay connects to op-conductor's WebSocket port at address. (op-conductor/rpc/ws)
+func dialRelay(address string) (*websocket.Conn, error) {
 	dialer := websocket.Dialer{HandshakeTimeout: silenceTimeout}
 	connection, _, err := dialer.Dial((&url.URL{Scheme: "ws", Host: address, Path: "/ws"}).String(), nil)
+	return connection, err
+}
+
+// readFlashblocks returns whether the port at address relays the stream. It fails if a flashblock is changed or left out.
+func readFlashblocks(address string) (bool, error) {
+	connection, err := dialRelay(address)
 	if err != nil {
 		return false, err
 	}
@@ -78,4 +86,54 @@ func readFlashblocks(address string) (bool, error) {
 		}
 	}
 	return true, nil
+}
+
+// subscription is one connection of the lasting client.
+type subscription struct {
+	// Seconds is the time from its start to its latest flashblock.
+	Seconds  int  `json:"seconds"`
+	HasEnded bool `json:"hasEnded"`
+}
+
+// subscriber is a lasting client. Like a real one, it answers pings, sends nothing else, and reconnects.
+type subscriber struct {
+	mu            sync.Mutex
+	subscriptions []subscription
+}
+
+// run reads from the port at address until the stub exits.
+func (s *subscriber) run(address string) {
+	for ; ; time.Sleep(reconnectDelay) {
+		if connection, err := dialRelay(address); err == nil {
+			s.read(connection)
+		}
+	}
+}
+
+// read records a new subscription, and updates it until its connection ends.
+func (s *subscriber) read(connection *websocket.Conn) {
+	defer connection.Close()
+	start := time.Now()
+	s.mu.Lock()
+	index := len(s.subscriptions)
+	s.subscriptions = append(s.subscriptions, subscription{})
+	s.mu.Unlock()
+
+	for current := (subscription{}); !current.HasEnded; {
+		if _, _, err := connection.ReadMessage(); err != nil {
+			current.HasEnded = true
+		} else {
+			current.Seconds = int(time.Since(start).Seconds())
+		}
+		s.mu.Lock()
+		s.subscriptions[index] = current
+		s.mu.Unlock()
+	}
+}
+
+// list returns the subscriptions so far, oldest first.
+func (s *subscriber) list() []subscription {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return append([]subscription{}, s.subscriptions...)
 }

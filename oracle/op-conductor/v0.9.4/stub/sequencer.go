@@ -54,6 +54,8 @@ type sequencer struct {
 	events    *eventLog
 	failures  failures
 	readings  readings
+	// subscriber is the lasting client of op-conductor's relay.
+	subscriber subscriber
 	// maxDASize holds the parameters of the last call of miner_setMaxDASize.
 	maxDASize [2]hexutil.Big
 }
@@ -69,6 +71,8 @@ type readings struct {
 	ClientPeers int
 	// BuilderStatus is the HTTP status of rollup-boost's health check.
 	BuilderStatus int
+	// IsBuilderHanging withholds the response to that health check.
+	IsBuilderHanging bool
 }
 
 // newSequencer returns a stopped sequencer. The mode, which is the value of --head, selects its
