@@ -58,6 +58,9 @@ var helpDefects = map[string]func(*release){
 			historicalDefects["lacks-isthmus"](r)
 		}
 	},
+	// These releases have the bugs of v0.9.4 under another version.
+	"reports-v0.9.9":          func(r *release) { r.replaceInHelp(`v0\.9\.4`, "v0.9.9") },
+	"reports-unknown-version": func(r *release) { r.replaceInHelp(`v0\.9\.4`, "fork") },
 	"reports-v0.3.0": func(r *release) {
 		r.replaceInHelp(`v0\.9\.4`, "v0.3.0")
 		// That release must resolve this name, and the test containers have no name server.
@@ -196,6 +199,12 @@ var defects = map[string]func(*release){
 	"never-checks-health":  func(r *release) { r.setFlag("healthcheck.interval", "86400") },
 	"ignores-stalled-head": func(r *release) { r.setFlag("healthcheck.unsafe-interval", "86400") },
 	"ignores-safe-head":    func(r *release) { r.setFlag("healthcheck.safe-enabled", "false") },
+	"waits-for-builder":    func(r *release) { r.setFlag("rollup-boost.healthcheck-timeout", "0s") },
+	"waits-for-builder-json": func(r *release) {
+		if slices.Contains(r.args, "--rollup-boost.next-enabled=true") {
+			r.setFlag("rollup-boost.healthcheck-timeout", "0s")
+		}
+	},
 	"ignores-peer-count": func(r *release) {
 		r.interceptOpNode("opp2p_peerStats", func(call) reply { return success(map[string]int{"connected": 9}) })
 	},
@@ -291,6 +300,9 @@ var defects = map[string]func(*release){
 	"acknowledges-without-quorum":  func(r *release) { r.hideCommitError("leadership lost") },
 	"ignores-pause":                func(r *release) { r.ignoreCalls("conductor_pause") },
 	"ignores-transfer-to-a-server": func(r *release) { r.ignoreCalls("conductor_transferLeaderToServer") },
+	"hides-failed-transfer": func(r *release) {
+		r.interceptAPI("conductor_transferLeader", func(c call) reply { return success(c.forward().Result) })
+	},
 	"ignores-promotion": func(r *release) {
 		// The real server still checks the configuration version, so only the promotion is wrong.
 		r.interceptAPI("conductor_addServerAsVoter", func(c call) reply {

@@ -259,6 +259,12 @@ fn sample_cluster_is_accepted_in_json_and_junit() {
     let not_tested = report["targets"][0]["not_tested"].to_string();
     assert!(not_tested.contains("\"--rollup-boost.next-enabled\""));
     assert!(!not_tested.contains("\"--rollup-boost.enabled\""));
+    let bugs = report["targets"][0]["known_bugs"].to_string();
+    assert!(
+        bugs.contains("v0.7.3 disconnects the subscribers"),
+        "{bugs}"
+    );
+    assert!(!bugs.contains("round-robin"), "{bugs}");
     // Raft alone has no sequencer, no JSON-RPC API, and none of op-conductor's snapshots.
     let raft_checks = [
         "state",
@@ -377,12 +383,13 @@ fn report_that_fills_the_disk_is_only_a_warning() {
 fn passed_report_is_short_and_ends_with_the_verdict() {
     let output = run_gate(&["--sample", "--checks=follower,proxy"]).expect_exit(0);
     let lines: Vec<&str> = output.stdout.lines().collect();
-    assert!(lines.len() <= 32, "{output}");
+    assert!(lines.len() <= 36, "{output}");
     assert_eq!(lines.first(), lines.last());
     assert!(lines[0].ends_with("(only 10 of 25 checks)"), "{output}");
     assert!(!output.stdout.contains("ote:"), "{output}");
     output
         .expect_in_stdout("proxy")
+        .expect_in_stdout("Known bugs: ")
         .expect_in_stdout("(omitted by --checks)");
 
     run_gate_without_docker(&["--sample", "-v"]).expect_in_stdout("no errors or warnings");

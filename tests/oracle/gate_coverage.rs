@@ -15,7 +15,7 @@ use crate::common::program::{program, program_with_docker};
 use crate::common::reports::assert_reports_agree;
 use crate::common::state::append_log_entry;
 use crate::common::{assert_matches_schema, temp_dir};
-use crate::gate_defects::BrokenRelease;
+use crate::gate_defects::{BrokenRelease, assert_fails_on_the_bugs_of_v0_9_4};
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 /// The flag that lets a settings file have only the settings that a test is about.
@@ -329,6 +329,25 @@ fn an_accepted_absence_does_not_excuse_a_wrong_answer() {
         verdict(&report).contains("stale configuration"),
         "{report:#}"
     );
+}
+
+#[test]
+fn bugs_of_an_unknown_version_are_notes_unless_the_old_release_has_the_fixes() {
+    let fork = BrokenRelease::build("reports-unknown-version");
+    let args = [
+        "--target",
+        &fork.image,
+        "--checks=standalone",
+        "--fail-on=warning",
+    ];
+    let report = Workspace::new(&["a"]).run_gate_json(&args, 0);
+    let bugs = report["targets"][0]["known_bugs"].as_array().unwrap();
+    let sources = Vec::from_iter(bugs.iter().map(|bug| &bug["source"]));
+    assert_eq!(sources, ["this-run"; 4], "{report:#}");
+
+    let old = BrokenRelease::build("reports-v0.9.9");
+    let upgrade = format!("--upgrade={}..{}", old.image, fork.image);
+    assert_fails_on_the_bugs_of_v0_9_4(&[&upgrade, "--no-rollback"], "the old release");
 }
 
 #[test]

@@ -121,6 +121,10 @@ const DEFECTS: &[Defect] = &[
     defect("relays-to-one-subscriber", Target, "standalone", "to a second subscriber").with(&["--checks=standalone"]),
     defect("restarts-after-failed-handover", Target, "standalone", "started its sequencer again").with(&["--checks=standalone"]),
     defect("never-retries-transfer", Target, "standalone", "did not try again").with(&["--checks=standalone"]),
+    defect("hides-failed-transfer", Target, "standalone", "acknowledged conductor_transferLeader although").with(&["--checks=standalone"]),
+    defect("ignores-transfer-to-a-server", Target, "standalone", "acknowledged conductor_transferLeaderToServer although").with(&["--checks=standalone"]),
+    defect("waits-for-builder", Target, "standalone", "rollup-boost did not respond").with(&["--checks=standalone"]),
+    defect("waits-for-builder-json", Target, "standalone", "the request for its JSON").with(&["--checks=standalone"]),
     defect("ignores-stop", Target, "standalone", "after conductor_stop").with(&["--checks=standalone"]),
     defect("crashes-at-shutdown", Target, "state-left", "crashed at shutdown").with(&["--checks=none"]),
     defect("refuses-old-entries", New, "upgrade-1", "did not store block"),
@@ -322,6 +326,34 @@ fn sampled_defects_fail_their_checks() {
             .unwrap();
         defect.assert_detected(&["--checks", check]);
     }
+}
+
+/// Runs only `standalone` with `args`, and asserts that it names each bug that upstream has fixed
+/// since v0.9.4, and says which release has the fix.
+pub(crate) fn assert_fails_on_the_bugs_of_v0_9_4(args: &[&str], owner: &str) {
+    let args = [args, &["--checks=standalone"]].concat();
+    let report = Workspace::new(&["a"]).run_gate_json(&args, 1);
+    let verdict = verdict(&report);
+    assert_eq!(
+        checks_with_outcome(&report, "failed"),
+        ["standalone"],
+        "{verdict}"
+    );
+    for evidence in [
+        "standalone-empty reported healthy",
+        "standalone-empty exited before its first block: panic",
+        "standalone-voter stopped its sequencer",
+        "standalone-voter disconnected a subscriber",
+    ] {
+        let expected = format!("{owner} has the fix ({evidence}");
+        assert!(verdict.contains(&expected), "{expected}: {verdict}");
+    }
+}
+
+#[test]
+fn release_without_the_fixes_of_its_version_fails() {
+    let release = BrokenRelease::build("reports-v0.9.9");
+    assert_fails_on_the_bugs_of_v0_9_4(&["--target", &release.image], "version that it reports");
 }
 
 #[test]

@@ -25,10 +25,9 @@ impl CheckContext<'_> {
         if !self.can_be_healthy() {
             return skip("a single op-node has no peers, so it cannot be healthy");
         }
-        // Every release reports `true` until its first health check has run, one interval after the
-        // RPC server starts. (op-conductor/conductor/service.go NewOpConductor,
-        // health/monitor.go loop)
         self.cluster.set_head_age(FUTURE_HEAD_AGE_SECS).await?;
+        // A server reports the result of its last health check, so every release needs time to see
+        // this head. That also outlasts `Fault::HealthyBeforeFirstCheck`, which `standalone` tests.
         sleep(SETTLE_TIME).await;
         let result = self.wait_until_healthy().await;
         self.cluster.set_head_age(0).await?;

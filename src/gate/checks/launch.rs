@@ -11,6 +11,7 @@ use crate::gate::cluster::node_spec::NodeSpec;
 use crate::gate::container::Storage;
 use crate::gate::settings::Phase;
 use crate::gate::{Error, Job, SampleBlock, StateCopy, Target};
+use crate::payload::Fault;
 
 /// Flags that make op-conductor take a snapshot soon after every block, and truncate its log.
 pub(in crate::gate) const SNAPSHOT_FLAGS: [&str; 3] = [
@@ -133,13 +134,14 @@ impl<'a> CheckContext<'a> {
     }
 
     /// Returns whether the tested release has [`ROUND_ROBIN_FLAG`], and the user does not disable it.
-    /// Every voter must run, because upstream can halt after a round-robin transfer that fails.
+    /// With [`Fault::HaltsAfterFailedTransfer`], every voter must run too.
     pub(super) fn can_use_round_robin(&self) -> bool {
         let is_enabled = parse_flag_name(ROUND_ROBIN_FLAG)
             .and_then(|flag| self.new_program.settings.boolean(flag));
         self.new_program.supports(ROUND_ROBIN_FLAG)
             && is_enabled != Some(false)
-            && self.state.present_voter_count() == self.state.members.voters().count()
+            && (self.state.present_voter_count() == self.state.members.voters().count()
+                || !self.needs_workaround(Fault::HaltsAfterFailedTransfer))
     }
 
     /// Starts each server at its address, with its release, on a copy of its directory in `root`.

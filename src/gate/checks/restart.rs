@@ -29,11 +29,11 @@ use crate::gate::cluster::exit::Shutdown;
 use crate::gate::cluster::sequencer_containers::START_SEQUENCER;
 use crate::gate::cluster::stub_control::CallFailure;
 use crate::gate::{Error, poll_until};
+use crate::payload::Fault;
 use crate::report::{FindingId, with_sources};
 use crate::restore;
 
-/// The log line with which upstream takes a transfer that has timed out for a success. The leader then
-/// acts as a follower. (op-conductor/conductor/service.go `transferLeaderRoundRobin`)
+/// The log line that shows [`Fault::HaltsAfterFailedTransfer`].
 const ROUND_ROBIN_RACE: &str = "leadership transfer already in progress";
 
 /// Whether the op-node of the first leader on a halted chain accepts the start of its sequencer.
@@ -179,7 +179,9 @@ impl CheckContext<'_> {
             return Ok(());
         }
         for id in &self.state.nodes {
-            if self.cluster.stdout(id).await?.contains(ROUND_ROBIN_RACE) {
+            if self.needs_workaround(Fault::HaltsAfterFailedTransfer)
+                && self.cluster.stdout(id).await?.contains(ROUND_ROBIN_RACE)
+            {
                 return repeat(format!("a round-robin transfer of {id} timed out"));
             }
         }

@@ -1,6 +1,6 @@
 //! Controls the stub that acts as op-node and execution client. (oracle/op-conductor/v0.9.4/stub)
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::sequencer_containers::{STOP_SEQUENCER, Sequencer};
@@ -49,6 +49,17 @@ pub(crate) struct Readings {
     pub client_peers: u32,
     /// The HTTP status of rollup-boost's health check.
     pub builder_status: u16,
+    /// Whether that health check gets no response.
+    pub is_builder_hanging: bool,
+}
+
+/// One connection of a stub's lasting subscriber of flashblocks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Subscription {
+    /// The time from the start of the connection to its latest flashblock.
+    pub seconds: u64,
+    pub has_ended: bool,
 }
 
 impl Sequencer {
@@ -135,6 +146,23 @@ impl Sequencer {
             .control("stub_readFlashblocks", &json!([address]))
             .await?;
         Ok(result == true)
+    }
+
+    /// Makes a stub subscribe to the WebSocket port at `address`, and reconnect whenever it is
+    /// disconnected. The stub reads in the background.
+    pub(crate) async fn start_subscriber(&self, address: &str) -> Result<(), Error> {
+        self.op_node
+            .control("stub_startSubscriber", &json!([address]))
+            .await?;
+        Ok(())
+    }
+
+    /// Returns the connections that a stub has made since [`Self::start_subscriber`], oldest first.
+    pub(crate) async fn subscriptions(&self) -> Result<Vec<Subscription>, Error> {
+        let method = "stub_subscriptions";
+        let result = self.op_node.control(method, &json!([])).await?;
+        Vec::deserialize(&result)
+            .map_err(|_| Error::unexpected_response(&self.op_node.host, method, "a list", &result))
     }
 
     /// Makes a stub fetch the Prometheus metrics at `address`, whose port is not published.

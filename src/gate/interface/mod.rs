@@ -23,6 +23,7 @@ use self::metrics::Metrics;
 pub(super) use self::name::ChangeKind;
 pub use self::name::{ChangeName, ParseChangeNameError};
 use self::results::ResultShapes;
+use crate::payload::Fault;
 
 /// The observations of one release, from all of its servers.
 #[derive(Debug, Default)]
@@ -49,6 +50,8 @@ pub(super) struct Observations {
     pub absent_capabilities: BTreeSet<&'static str>,
     /// The absences that the user has accepted. Any other one fails its check, or needs no acceptance.
     pub accepted_absences: Vec<Change>,
+    /// The bugs that the tested release has shown, and may have.
+    pub bugs: Vec<Fault>,
 }
 
 impl Observations {

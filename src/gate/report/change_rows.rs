@@ -6,6 +6,8 @@
 
 use std::collections::BTreeSet;
 
+use serde::Serialize;
+
 use super::TargetReport;
 use crate::gate::interface::{Change, ChangeKind, ChangeStatus};
 use crate::gate::settings::variable_for_flag;
@@ -48,8 +50,9 @@ impl RowKind {
     }
 }
 
-/// How a change is known.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// How a change or a bug is known.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
 pub(crate) enum RowSource {
     ThisRun,
     /// The table of releases has the change, and the run has not confirmed all of it.

@@ -4,6 +4,7 @@ pub(super) mod change_rows;
 mod coverage;
 #[cfg(test)]
 pub(super) mod examples;
+pub(super) mod known_bugs;
 pub(super) mod overall_status;
 mod report_notes;
 pub(super) mod rollup_config;
@@ -19,6 +20,7 @@ use std::time::Duration;
 use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 use serde::Serialize;
 
+use self::known_bugs::KnownBug;
 use self::rollup_config::RollupConfig;
 use self::verdict::{Blocker, BlockerKind};
 use super::boot_or_upgrade::{Job, Upgrade};
@@ -297,6 +299,9 @@ pub struct TargetReport {
     /// What the table of releases knows about the two versions of an upgrade.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) known_changes: Option<ReleaseChanges>,
+    /// The bugs of the tested release that do not fail the run.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) known_bugs: Vec<KnownBug>,
     /// Whether the job runs op-conductor, and not Raft alone.
     #[serde(skip)]
     pub(crate) has_conductor: bool,
@@ -410,6 +415,7 @@ impl TargetReport {
             flag_changes: None,
             changes: Vec::new(),
             known_changes: find_known_changes(job.targets().into_iter().map(Target::release)),
+            known_bugs: Vec::new(),
             has_conductor: job.initial_target().has_conductor(),
             setting_names: Vec::new(),
             accepted: AcceptedNames::default(),

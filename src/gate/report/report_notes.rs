@@ -22,6 +22,9 @@ impl TargetReport {
                 notes.push(row.to_line());
             }
         }
+        if let Some(bugs) = self.describe_known_bugs() {
+            notes.push(format!("known bugs: {bugs}"));
+        }
         for item in self.untested_items() {
             notes.push(format!("not tested: {item}"));
         }

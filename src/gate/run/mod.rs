@@ -30,6 +30,7 @@ use super::interface::conductor_help::FlagChanges;
 use super::interface::{AcceptedNames, ChangeName, Observations, compare_flags, review};
 use super::options::{GateOptions, Stack};
 use super::report::change_rows::ChangeRow;
+use super::report::known_bugs::KnownBug;
 use super::report::rollup_config::RollupConfig;
 use super::report::{
     BootedImage, Check, Fault, FirstBlock, Status, TargetReport, find_known_changes,
@@ -470,6 +471,9 @@ impl Runner<'_> {
             .collect();
         self.report.known_changes =
             find_known_changes(programs.iter().map(|program| program.release));
+        if let Some(release) = programs.last().and_then(|program| program.release) {
+            self.report.known_bugs = KnownBug::listed(&release);
+        }
         self.report.hidden_flags = programs
             .iter()
             .flat_map(|program| &program.hidden_flags)
@@ -498,6 +502,9 @@ impl Runner<'_> {
         self.report
             .absent_capabilities
             .clone_from(&observations.absent_capabilities);
+        for &fault in &observations.bugs {
+            self.report.known_bugs.push(KnownBug::seen(fault));
+        }
     }
 
     /// Gives each program the user's settings that it supports, and records the selection in the

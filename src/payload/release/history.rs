@@ -48,6 +48,15 @@ impl ReleaseRange {
         }
     }
 
+    /// Returns the releases after this range, unless it reaches the newest known release.
+    #[cfg(feature = "gate")]
+    fn later(self) -> Option<ReleaseRange> {
+        Some(ReleaseRange {
+            first: self.last? + 1,
+            last: None,
+        })
+    }
+
     /// Returns whether the range has `release`. A release that the table lacks counts as the row
     /// from which it is inferred.
     pub(crate) fn contains(self, release: &Release) -> bool {
@@ -55,19 +64,22 @@ impl ReleaseRange {
         self.first <= row && self.last.is_none_or(|last| row <= last)
     }
 
-    fn rows(self) -> &'static [Release] {
-        &KNOWN_RELEASES[self.first..=self.last.unwrap_or(KNOWN_RELEASES.len() - 1)]
+    /// Returns the names of the releases. They include candidates only if no release is final.
+    fn names(self) -> Vec<&'static str> {
+        let rows = &KNOWN_RELEASES[self.first..=self.last.unwrap_or(KNOWN_RELEASES.len() - 1)];
+        let mut names: Vec<&str> = rows.iter().map(|row| row.name).collect();
+        if names.iter().any(|name| is_final_release(name)) {
+            names.retain(|name| is_final_release(name));
+        }
+        names
     }
 }
 
 /// Writes the range so that it can follow the word "releases", as in `up to v0.9.7`, `from v0.9.8`
-/// and `v0.9.4 to v0.9.8`. It names release candidates only if it has no final release.
+/// and `v0.9.4 to v0.9.8`.
 impl fmt::Display for ReleaseRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut names: Vec<&str> = self.rows().iter().map(|row| row.name).collect();
-        if names.iter().any(|name| is_final_release(name)) {
-            names.retain(|name| is_final_release(name));
-        }
+        let names = self.names();
         let first = names.first().unwrap_or(&"");
         let last = names.last().unwrap_or(&"");
         match (self.first, self.last) {
@@ -135,8 +147,13 @@ impl Feature {
     }
 }
 
-/// A bug that some releases have.
+/// A bug that some releases have. Each workaround of `gate` names its bug here, so that it ends with
+/// the fix.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[cfg_attr(
+    not(feature = "gate"),
+    allow(dead_code, reason = "only `gate` asks for the faults without a fix")
+)]
 pub(crate) enum Fault {
     /// The state machine decodes only V3, and ignores other entries without a log line.
     IgnoresIsthmusHead,
@@ -158,10 +175,17 @@ pub(crate) enum Fault {
     /// With round-robin transfers, an unhealthy leader stops its sequencer before it finds that no
     /// other voter exists, and then acts as a follower. (conductor/service.go, optimism #24599)
     HaltsSingleVoter,
+    /// A round-robin transfer that is still in progress counts as a success, so the leader acts as a
+    /// follower if that transfer fails. (conductor/service.go `executeTransferTargets`)
+    HaltsAfterFailedTransfer,
+    /// The shutdown clears the connection to rollup-boost while the relay reads from it.
+    /// (rpc/ws/flashblocks_handler.go `Stop`)
+    RelayPanicsAtShutdown,
 }
 
 impl Fault {
-    pub(super) const ALL: [Fault; 8] = [
+    /// The faults that upstream has fixed. Add a fault when its range gets an end.
+    pub(crate) const ALL: [Fault; 8] = [
         Fault::IgnoresIsthmusHead,
         Fault::SnapshotNeedsBlock,
         Fault::RejectsUnknownRollupFields,
@@ -185,21 +209,55 @@ impl Fault {
                 const { Feature::UnhealthyUntilChecked.releases().earlier() }
             }
             Fault::HaltsSingleVoter => const { ReleaseRange::since("v0.9.4-rc.1").until("v0.9.8") },
+            Fault::HaltsAfterFailedTransfer => const { ReleaseRange::since("v0.9.4-rc.1") },
+            Fault::RelayPanicsAtShutdown => const { ReleaseRange::since("v0.7.0") },
         }
+    }
+
+    /// Returns whether `release` has the fix. A release from before the fault has neither.
+    #[cfg(feature = "gate")]
+    pub(crate) fn is_fixed_in(self, release: &Release) -> bool {
+        let fixed = self.releases().later();
+        fixed.is_some_and(|fixed| fixed.contains(release))
+    }
+
+    /// Returns the name of the first release that has the fix, if there is one.
+    #[cfg(feature = "gate")]
+    pub(crate) fn first_fixed_release(self) -> Option<&'static str> {
+        self.releases().later()?.names().first().copied()
     }
 
     /// Returns the flags, without dashes, that expose a deployment to the fault. The list is empty
     /// if no flag is needed.
     pub(super) const fn flags(self) -> &'static [&'static str] {
         match self {
-            Fault::DropsSubscribers => &["rollupboost.ws-url"],
-            Fault::HaltsSingleVoter => &["raft.round-robin-leader-transfer"],
+            Fault::DropsSubscribers | Fault::RelayPanicsAtShutdown => &["rollupboost.ws-url"],
+            Fault::HaltsSingleVoter | Fault::HaltsAfterFailedTransfer => {
+                &["raft.round-robin-leader-transfer"]
+            }
             _ => &[],
         }
     }
 
+    /// Returns a few words that name the fault in a list.
+    #[cfg(feature = "gate")]
+    pub(crate) const fn title(self) -> &'static str {
+        match self {
+            Fault::IgnoresIsthmusHead => "no support for Isthmus",
+            Fault::SnapshotNeedsBlock => "crash at a snapshot without a block",
+            Fault::RejectsUnknownRollupFields => "exit on an unknown field in rollup.json",
+            Fault::RemovedLeaderStopsRaft => "shutdown of Raft in a removed leader",
+            Fault::LacksSecurityFixes => "missing security updates",
+            Fault::DropsSubscribers => "dropped subscribers of flashblocks",
+            Fault::HealthyBeforeFirstCheck => "healthy before the first health check",
+            Fault::HaltsSingleVoter => "halt of a single voter with round-robin",
+            Fault::HaltsAfterFailedTransfer => "halt after a failed round-robin transfer",
+            Fault::RelayPanicsAtShutdown => "panic of the relay at shutdown",
+        }
+    }
+
     /// Returns a predicate whose subject is a release that has the fault.
-    pub(super) const fn description(self) -> &'static str {
+    pub(crate) const fn description(self) -> &'static str {
         match self {
             Fault::IgnoresIsthmusHead => {
                 "supports only Ecotone payloads (V3), so it does not sequence on an Isthmus unsafe \
@@ -228,6 +286,10 @@ impl Fault {
                 "halts the chain if round-robin transfers are on and the only voter is unhealthy \
                  for a moment"
             }
+            Fault::HaltsAfterFailedTransfer => {
+                "can halt the chain after a round-robin transfer that fails"
+            }
+            Fault::RelayPanicsAtShutdown => "can panic at shutdown while it relays flashblocks",
         }
     }
 }

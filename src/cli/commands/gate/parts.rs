@@ -108,6 +108,9 @@ fn tested_fields(outcome: &GateOutcome<'_>, report: &TargetReport) -> Vec<Field>
     if report.has_conductor && !report.images.is_empty() {
         fields.push(Field::new("op-node", [describe_stack(report).to_owned()]));
     }
+    if let Some(bugs) = report.describe_known_bugs() {
+        fields.push(Field::new("Known bugs", [bugs]));
+    }
     for note in report.test_notes() {
         fields.push(Field::new("Note", [note]));
     }

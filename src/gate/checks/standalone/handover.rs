@@ -1,4 +1,4 @@
-//! Checks that an unhealthy leader repeats a leadership transfer that has failed.
+//! Checks that a leadership transfer which fails is reported, and that an unhealthy leader repeats it.
 //! (op-conductor/conductor/service.go `action`, `transferLeader`)
 //!
 //! Most releases also act on every failed health check. That hides a missing retry if the health
@@ -12,8 +12,9 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::server::{HANDOVER_HEALTH_INTERVAL, Server};
+use crate::gate::checks::follower::UNKNOWN_ID;
 use crate::gate::checks::membership::ANY_VERSION;
-use crate::gate::checks::refusal::{has_surplus_parameter, is_leader_change};
+use crate::gate::checks::refusal::{has_surplus_parameter, is_leader_change, refusal_message};
 use crate::gate::checks::{CheckResult, fail};
 use crate::gate::cluster::stub_control::CallFailure;
 use crate::gate::{Error, POLL_INTERVAL};
@@ -28,6 +29,34 @@ const TRANSFER_DELAY: Duration = Duration::from_millis(500);
 const MAX_FOLLOWER_RESPONSES: usize = 100;
 
 impl Server<'_> {
+    /// Checks that the server, which is the only voter, returns an error for each kind of transfer.
+    /// An operator would otherwise stop a server that still leads.
+    pub(super) async fn check_failed_transfers(&self) -> CheckResult<()> {
+        for (method, params) in [
+            ("conductor_transferLeader", json!([])),
+            (
+                "conductor_transferLeaderToServer",
+                json!([UNKNOWN_ID, self.raft_address()]),
+            ),
+        ] {
+            let response = self
+                .cluster
+                .call_with_timeout(self.id, method, &params, self.timeout)
+                .await;
+            let is_refused = response
+                .as_ref()
+                .is_err_and(|error| refusal_message(error).is_some());
+            if !is_refused {
+                self.expect_response(response).await?;
+                return fail(format!(
+                    "{} acknowledged {method} although no other voter exists",
+                    self.id
+                ));
+            }
+        }
+        Ok(())
+    }
+
     /// Makes this server unhealthy while it is the only voter, and then adds `follower`, which must
     /// become the leader. The server must have the role `HandingOver`.
     pub(super) async fn check_repeated_transfer(

@@ -13,10 +13,8 @@ const BUILDER_REPORT: &str = "builder-unhealthy";
 impl Server<'_> {
     /// Checks that the server detects each fault for which its release has the flag.
     pub(super) async fn check_health_rules(&self) -> CheckResult<()> {
-        self.require("did not respond", || async {
-            self.cluster.is_healthy(self.id).await.is_ok()
-        })
-        .await?;
+        self.check_rpc_port().await?;
+        self.wait_until_healthy().await?;
         for case in self.rules.cases {
             if case.flags.iter().all(|flag| self.has_flag(flag)) {
                 self.expect_detection(case.trigger, case.description)
@@ -47,6 +45,12 @@ impl Server<'_> {
             Trigger::Readings(_) => stub.set_readings(self.rules.healthy).await?,
             Trigger::Method(method) => stub.fail_calls(method, CallFailure::Never).await?,
         }
+        self.wait_until_healthy().await
+    }
+
+    /// Waits until the server reports healthy. A test of a fault must begin with this, because a
+    /// release may report unhealthy until its first health check.
+    pub(super) async fn wait_until_healthy(&self) -> CheckResult<()> {
         self.wait_for_health(true, "did not report healthy")
             .await
             .map_err(|error| error.after("every enabled health check was just within its limit"))
@@ -58,6 +62,7 @@ impl Server<'_> {
         if !self.has_flag(NEXT_BUILDER_FLAG) || !self.has_flag(TOLERANCE_FLAG) {
             return Ok(());
         }
+        self.wait_until_healthy().await?;
         let earlier_count = self.count_calls(BUILDER_REPORT).await?;
         let trigger = Trigger::Readings(Readings {
             builder_status: 206,
@@ -81,7 +86,7 @@ impl Server<'_> {
         Ok(())
     }
 
-    async fn wait_for_health(&self, expected: bool, failure: &str) -> CheckResult<()> {
+    pub(super) async fn wait_for_health(&self, expected: bool, failure: &str) -> CheckResult<()> {
         self.require(failure, || async {
             let is_healthy = self.cluster.is_healthy(self.id).await;
             is_healthy.is_ok_and(|is_healthy| is_healthy == expected)

@@ -18,6 +18,8 @@ pub(super) const CLIENT_FLAG: &str = "--healthcheck.execution-p2p-enabled=true";
 const ADMIN_API_FLAG: &str = "--healthcheck.execution-p2p-check-api=admin";
 const BUILDER_FLAG: &str = "--rollup-boost.enabled=true";
 pub(super) const NEXT_BUILDER_FLAG: &str = "--rollup-boost.next-enabled=true";
+/// Only the servers that run the cases get this flag, because a slow host can exceed its value.
+pub(super) const BUILDER_TIMEOUT_FLAG: &str = "--rollup-boost.healthcheck-timeout=2s";
 
 const UNSAFE_LIMIT: &str = "--healthcheck.unsafe-interval=100";
 pub(super) const SAFE_LIMIT: &str = "--healthcheck.safe-interval=500";
@@ -34,6 +36,7 @@ const WITHIN_LIMITS: Readings = Readings {
     peers: 7,
     client_peers: 4,
     builder_status: 200,
+    is_builder_hanging: false,
 };
 
 /// [`WITHIN_LIMITS`], except for a safe head that only a disabled check would notice.
@@ -106,8 +109,8 @@ pub(super) const DEFAULT_RULES: Rules = Rules {
             "rollup-boost could not build blocks"),
         UnhealthyCase::new(&[BUILDER_FLAG], Trigger::Readings(Readings { builder_status: 500, ..WITHIN_LIMITS }),
             "the health check of rollup-boost failed"),
-        UnhealthyCase::new(&[], Trigger::Method("optimism_syncStatus"), "optimism_syncStatus failed"),
-        UnhealthyCase::new(&[], Trigger::Method("opp2p_peerStats"), "opp2p_peerStats failed"),
+        UnhealthyCase::new(&[BUILDER_FLAG, BUILDER_TIMEOUT_FLAG], Trigger::Readings(Readings { is_builder_hanging: true, ..WITHIN_LIMITS }),
+            "rollup-boost did not respond to its health check"),
     ],
 };
 
@@ -132,5 +135,9 @@ pub(super) const OTHER_RULES: Rules = Rules {
             "the JSON of rollup-boost said that it could not build blocks"),
         UnhealthyCase::new(&[NEXT_BUILDER_FLAG], Trigger::Readings(Readings { builder_status: 500, ..OLD_SAFE_HEAD }),
             "the JSON of rollup-boost had an unknown status"),
+        UnhealthyCase::new(&[NEXT_BUILDER_FLAG, BUILDER_TIMEOUT_FLAG], Trigger::Readings(Readings { is_builder_hanging: true, ..OLD_SAFE_HEAD }),
+            "rollup-boost did not respond to the request for its JSON"),
+        UnhealthyCase::new(&[], Trigger::Method("optimism_syncStatus"), "optimism_syncStatus failed"),
+        UnhealthyCase::new(&[], Trigger::Method("opp2p_peerStats"), "opp2p_peerStats failed"),
     ],
 };

@@ -19,7 +19,7 @@ const BOOTSTRAP_ERROR: &str = "bootstrap only works on new clusters";
 
 /// The result of a start.
 #[derive(PartialEq, Eq)]
-enum Start {
+pub(super) enum Start {
     Serving,
     Exited,
 }
@@ -95,8 +95,7 @@ impl Server<'_> {
         if self.restart().await? == Start::Exited {
             let line = self.cluster.most_relevant_log_line(id).await?;
             let reason = format!("{id} exited when it was restarted with --raft.bootstrap: {line}");
-            let lines = self.cluster.container(id)?.lines_since_start().await?;
-            if !has_refused_bootstrap(&lines) {
+            if !self.has_refused_bootstrap().await? {
                 return fail(reason);
             }
             return Ok(Some(Absence::new(Capability::REPEATED_BOOTSTRAP, reason)));
@@ -107,6 +106,12 @@ impl Server<'_> {
             ));
         }
         Ok(None)
+    }
+
+    /// Returns whether the server has exited because it was told to bootstrap existing state.
+    pub(super) async fn has_refused_bootstrap(&self) -> CheckResult<bool> {
+        let lines = self.cluster.container(self.id)?.lines_since_start().await?;
+        Ok(has_refused_bootstrap(&lines))
     }
 
     /// Restarts the server beside an op-node that would publish blocks without committing them. The
@@ -122,14 +127,14 @@ impl Server<'_> {
     }
 
     /// Kills and starts the server, and waits until it serves requests or has exited.
-    async fn restart(&self) -> CheckResult<Start> {
+    pub(super) async fn restart(&self) -> CheckResult<Start> {
         self.cluster.kill(self.id).await?;
         self.cluster.restart(self.id).await?;
         let start = poll_until(self.timeout, || async {
             if self.call("conductor_paused").await.is_ok() {
                 return CheckResult::Ok(Some(Start::Serving));
             }
-            Ok(self.exit_code().await?.map(|_| Start::Exited))
+            Ok(self.has_exited().await?.then_some(Start::Exited))
         });
         match start.await? {
             Some(start) => Ok(start),

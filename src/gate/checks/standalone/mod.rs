@@ -1,30 +1,35 @@
-//! The `standalone` check: four new servers without peers must follow their settings.
+//! The `standalone` check: new servers without peers must follow their settings, and must have the
+//! fixes of their version.
 //!
-//! Two servers bootstrap themselves, and the others wait to be added to a cluster, so no election can
-//! disturb them. The check mostly waits for health checks, and therefore runs beside the other
-//! checks, in a network of its own.
+//! The servers bootstrap themselves or wait to be added to a cluster, so no election can disturb
+//! them. The check mostly waits for health checks, and therefore runs beside the other checks, in a
+//! network of its own.
 //!
 //! - Every health check of the release must accept a value that is just within its limit, and must
-//!   reject one beyond it.
+//!   reject one beyond it. A rollup-boost that does not respond is unhealthy.
 //! - `standalone-follower` starts without `--raft.bootstrap`, and must wait to be added to a
 //!   cluster. It must exit if op-node lacks `--conductor.enabled`.
 //! - `standalone-stop` must shut down Raft after `conductor_stop`.
 //! - `standalone-leader` starts with `--raft.bootstrap`, and must pause itself, but not again after
-//!   a restart on its own state. It must relay flashblocks to a subscriber, and to a second one
-//!   after the first has disconnected. It must keep control of its sequencer after calls to op-node
-//!   or the execution client have failed. If it becomes unhealthy and cannot transfer leadership,
-//!   its sequencer must stay stopped.
+//!   a restart on its own state. It must return the error of a transfer that fails. It must relay
+//!   flashblocks to a subscriber, and to a second one after the first has disconnected. It must keep
+//!   control of its sequencer after calls to op-node or the execution client have failed. If it
+//!   becomes unhealthy and cannot transfer leadership, its sequencer must stay stopped.
 //! - `standalone-handover` becomes unhealthy while it is the only voter, so its leadership transfer
 //!   fails. Once `standalone-stop` is added as a voter, it must try again and hand over.
+//! - `standalone-voter` and `standalone-empty` test upstream's fixes. They do not start if the
+//!   release is known to have the bugs.
 //!
 //! If the release lacks a flag that this check sets, or hides it from `--help`, the report names
 //! that flag as not tested.
 
+mod fixes;
 mod handover;
 mod health;
 mod health_rules;
 mod lifecycle;
 mod ports;
+mod required_fixes;
 mod sequencer;
 mod server;
 
@@ -34,24 +39,70 @@ use futures_util::future::OptionFuture;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use self::health_rules::{DEFAULT_RULES, OTHER_RULES};
-use self::server::{Role, Server, start_server, untestable_flags};
+use self::fixes::{FixResult, FixTest};
+use self::required_fixes::{Releases, Requirement};
+use self::server::{Role, Server, untestable_flags};
 use super::capability::Absence;
-use super::{CheckContext, CheckError, CheckResult, UntestedCheck, excuse_host_fault};
+use super::{CheckContext, CheckError, CheckResult, UntestedCheck, excuse_host_fault, fail};
 use crate::gate::cluster::conductor_cluster::ConductorCluster;
 use crate::gate::cluster::conductor_image::ConductorImage;
 use crate::gate::docker::daemon_monitor::DaemonMonitor;
 use crate::gate::docker::network::Network;
 use crate::gate::{Error, lock};
+use crate::payload::Fault;
 
 const UNTESTABLE_FLAG_REASON: &str = "standalone found no such flag, or not all that it requires";
 
+/// The servers that test the settings.
+const SETTINGS_ROLES: [Role; 4] = [
+    Role::Leader,
+    Role::Waiting,
+    Role::Stopping,
+    Role::HandingOver,
+];
+
+/// The tests that one release gets in one network.
+#[derive(Clone, Copy)]
+struct Trial<'a> {
+    program: &'a ConductorImage,
+    releases: Releases,
+    payload: &'a [u8],
+    timeout: Duration,
+    tests_settings: bool,
+    /// The tests for which the release has the flags, in the order of [`FixTest::ALL`].
+    fix_tests: &'a [FixTest],
+}
+
+/// What a release that has passed a [`Trial`] lacks.
+struct Findings {
+    absences: Vec<Absence>,
+    fixes: Vec<(FixTest, FixResult)>,
+}
+
+impl Findings {
+    /// Returns the tests that have found their bug.
+    fn failed_tests(&self) -> impl Iterator<Item = FixTest> {
+        let fixes = self.fixes.iter();
+        fixes.filter_map(|(test, result)| matches!(result, FixResult::Bug(_)).then_some(*test))
+    }
+
+    fn is_empty(&self) -> bool {
+        self.absences.is_empty() && self.failed_tests().next().is_none()
+    }
+}
+
+/// What the old release of an upgrade has shown, if the table does not list it.
+#[derive(Default)]
+struct OldRelease {
+    /// Its absences, if it has passed the tests of the settings.
+    absences: Option<Vec<Absence>>,
+    fixes: Vec<(FixTest, FixResult)>,
+}
+
 /// The result of the check, before it is compared with what the release must have.
 pub(super) struct StandaloneOutcome {
-    absences: CheckResult<Vec<Absence>>,
-    /// The absences of the old release of an upgrade, if that release has passed the check too.
-    old_absences: Option<Vec<Absence>>,
-    /// The containers' logs. They are empty if the check passed and no capability is absent.
+    result: CheckResult<(Findings, OldRelease)>,
+    /// The containers' logs. They are empty if the check passed and the release lacks nothing.
     logs: String,
 }
 
@@ -65,25 +116,31 @@ impl<'a> CheckContext<'a> {
         self.standalone = Some(receiver);
         let program = self.new_program;
         let old_program = self.old_program;
-        let is_old_release_unlisted = self.is_upgrade() && old_program.release.is_none();
+        let releases = self.releases();
         let payload = self.head_payload();
         let timeout = self.options.timeout;
         async move {
-            let mut outcome = run(program, payload, timeout, monitor).await;
-            if is_old_release_unlisted
-                && outcome
-                    .absences
-                    .as_ref()
-                    .is_ok_and(|absences| !absences.is_empty())
-            {
-                match run(old_program, payload, timeout, monitor).await.absences {
-                    Ok(absences) => outcome.old_absences = Some(absences),
-                    // The old release is not under test.
-                    Err(CheckError::Failed(_)) => {}
-                    Err(error) => outcome.absences = Err(error),
+            let mut fix_tests = FixTest::ALL.to_vec();
+            fix_tests.retain(|test| {
+                releases.requirement(test.fault()) != Requirement::KnownBug && test.can_run(program)
+            });
+            let trial = Trial {
+                program,
+                releases,
+                payload,
+                timeout,
+                tests_settings: true,
+                fix_tests: &fix_tests,
+            };
+            let (result, logs) = trial.run(monitor).await;
+            let result = match result {
+                Ok(findings) => {
+                    let old = trial.repeat_with(old_program, &findings, monitor).await;
+                    old.map(|old| (findings, old))
                 }
-            }
-            _ = sender.send(outcome);
+                Err(error) => Err(error),
+            };
+            _ = sender.send(StandaloneOutcome { result, logs });
         }
     }
 
@@ -93,9 +150,10 @@ impl<'a> CheckContext<'a> {
             return Err(Error::not_started("the standalone server").into());
         };
         self.isolated_logs = outcome.logs;
-        for absence in outcome.absences? {
+        let (findings, old) = outcome.result?;
+        for absence in findings.absences {
             let capability = absence.capability;
-            if let Some(old_absences) = &outcome.old_absences
+            if let Some(old_absences) = &old.absences
                 && old_absences.iter().all(|old| old.capability != capability)
             {
                 lock(self.observations)
@@ -111,88 +169,188 @@ impl<'a> CheckContext<'a> {
                 reason: UNTESTABLE_FLAG_REASON.to_owned(),
             });
         }
-        Ok(
-            "new servers follow the settings of their ports, their start and their health checks"
-                .to_owned(),
-        )
-    }
-}
 
-/// Tests the servers in a new network, and removes it.
-async fn run(
-    program: &ConductorImage,
-    payload: &[u8],
-    timeout: Duration,
-    monitor: &DaemonMonitor,
-) -> StandaloneOutcome {
-    let start = Instant::now();
-    let mut logs = String::new();
-    let work = async {
-        let mut cluster = ConductorCluster::new(Network::create().await?);
-        let result = test_servers(&mut cluster, program, payload, timeout).await;
-        let result =
-            excuse_host_fault(result, monitor, start, cluster.network(), &program.image).await;
-        if !result.as_ref().is_ok_and(Vec::is_empty) {
-            logs = format!("==== standalone servers\n{}", cluster.logs().await);
+        let mut fix_count = 0;
+        let mut failures = Vec::new();
+        for (test, result) in findings.fixes {
+            match result {
+                FixResult::Fixed => fix_count += 1,
+                FixResult::Bug(evidence) => failures.extend(self.record_bug(test, &evidence, &old)),
+                FixResult::Untested(reason) => self.not_tested.push(UntestedCheck {
+                    name: format!("whether the release {}", test.fault().description()),
+                    reason: reason.to_owned(),
+                }),
+            }
         }
-        let removal = cluster.tear_down().await;
-        let absences = result?;
-        removal?;
-        Ok(absences)
-    };
-    StandaloneOutcome {
-        absences: work.await,
-        old_absences: None,
-        logs,
+        if !failures.is_empty() {
+            return fail(failures.join("; "));
+        }
+        let mut detail =
+            "new servers follow the settings of their ports, their start and their health checks"
+                .to_owned();
+        if fix_count > 0 {
+            detail += &format!(", and have {fix_count} of upstream's fixes");
+        }
+        Ok(detail)
+    }
+
+    /// Returns the failure for a bug that the release must not have. Any other bug becomes a note.
+    fn record_bug(&self, test: FixTest, evidence: &str, old: &OldRelease) -> Option<String> {
+        let fault = test.fault();
+        let owner = match self.releases().requirement(fault) {
+            Requirement::FixedInVersion => "the version that it reports",
+            Requirement::FixedInOldRelease => "the old release",
+            Requirement::LikeOldRelease if old.fixes.contains(&(test, FixResult::Fixed)) => {
+                "the old release"
+            }
+            Requirement::LikeOldRelease | Requirement::Optional | Requirement::KnownBug => {
+                lock(self.observations).bugs.push(fault);
+                return None;
+            }
+        };
+        Some(format!(
+            "the release {}, although {owner} has the fix ({evidence})",
+            fault.description()
+        ))
+    }
+
+    /// Returns whether the checks must avoid `fault`, because a release of the job may have it.
+    pub(super) fn needs_workaround(&self, fault: Fault) -> bool {
+        self.releases().need_workaround(fault)
+    }
+
+    fn releases(&self) -> Releases {
+        if self.is_upgrade() {
+            Releases::Upgrade {
+                old: self.old_program.release,
+                new: self.new_program.release,
+            }
+        } else {
+            Releases::Target(self.new_program.release)
+        }
     }
 }
 
-async fn test_servers(
-    cluster: &mut ConductorCluster,
-    program: &ConductorImage,
-    payload: &[u8],
-    timeout: Duration,
-) -> CheckResult<Vec<Absence>> {
-    let setups = [
-        (Role::Leader, &OTHER_RULES),
-        (Role::Waiting, &DEFAULT_RULES),
-        (Role::Stopping, &DEFAULT_RULES),
-        // This server starts last, so that its first health check does not pass unused.
-        (Role::HandingOver, &DEFAULT_RULES),
-    ];
-    for (role, rules) in setups {
-        start_server(cluster, program, payload, role, rules).await?;
+impl Trial<'_> {
+    /// Tests the servers in a new network, and removes it. Also returns the servers' logs, unless the
+    /// release has passed and lacks nothing.
+    async fn run(&self, monitor: &DaemonMonitor) -> (CheckResult<Findings>, String) {
+        let start = Instant::now();
+        let mut logs = String::new();
+        let work = async {
+            let mut cluster = ConductorCluster::new(Network::create().await?);
+            let result = self.test_servers(&mut cluster).await;
+            let image = &self.program.image;
+            let result = excuse_host_fault(result, monitor, start, cluster.network(), image).await;
+            if !result.as_ref().is_ok_and(Findings::is_empty) {
+                logs = format!("==== standalone servers\n{}", cluster.logs().await);
+            }
+            let removal = cluster.tear_down().await;
+            let findings = result?;
+            removal?;
+            Ok(findings)
+        };
+        (work.await, logs)
     }
-    let [leader, waiting, stopping, handing_over] = setups.map(|(role, rules)| Server {
-        cluster,
-        program,
-        id: role.id(),
-        rules,
-        timeout,
-    });
-    let (mut absences, (), ()) = tokio::try_join!(
-        test_leader(&leader, payload),
-        test_waiting_server(&waiting),
-        handing_over.check_repeated_transfer(&stopping, payload)
-    )?;
-    absences.extend(waiting.check_op_node_without_conductor().await?);
-    absences.extend(stopping.check_stop().await?);
-    Ok(absences)
+
+    /// If the table does not list the old release of an upgrade, finds out whether that release has
+    /// what the new one lacks.
+    async fn repeat_with(
+        &self,
+        old_program: &ConductorImage,
+        findings: &Findings,
+        monitor: &DaemonMonitor,
+    ) -> CheckResult<OldRelease> {
+        let mut old = OldRelease::default();
+        if !matches!(self.releases, Releases::Upgrade { old: None, .. }) {
+            return Ok(old);
+        }
+        if !findings.absences.is_empty() {
+            let trial = Trial {
+                program: old_program,
+                fix_tests: &[],
+                ..*self
+            };
+            old.absences = trial
+                .run_as_reference(monitor)
+                .await?
+                .map(|old| old.absences);
+        }
+
+        let mut fix_tests = Vec::from_iter(findings.failed_tests());
+        fix_tests.retain(|test| {
+            self.releases.requirement(test.fault()) == Requirement::LikeOldRelease
+                && test.can_run(old_program)
+        });
+        if !fix_tests.is_empty() {
+            let trial = Trial {
+                program: old_program,
+                tests_settings: false,
+                fix_tests: &fix_tests,
+                ..*self
+            };
+            if let Some(findings) = trial.run_as_reference(monitor).await? {
+                old.fixes = findings.fixes;
+            }
+        }
+        Ok(old)
+    }
+
+    /// Runs a release that is not under test. Returns `None` if it fails.
+    async fn run_as_reference(&self, monitor: &DaemonMonitor) -> CheckResult<Option<Findings>> {
+        match self.run(monitor).await.0 {
+            Ok(findings) => Ok(Some(findings)),
+            Err(CheckError::Failed(_)) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn test_servers(&self, cluster: &mut ConductorCluster) -> CheckResult<Findings> {
+        let mut roles = Vec::from_iter(self.fix_tests.iter().map(|test| test.role()));
+        roles.dedup();
+        if self.tests_settings {
+            roles.extend(SETTINGS_ROLES);
+        }
+        self.start_servers(cluster, &roles).await?;
+        let (absences, fixes) =
+            tokio::try_join!(self.test_settings(cluster), self.test_fixes(cluster))?;
+        Ok(Findings { absences, fixes })
+    }
+
+    async fn test_settings(&self, cluster: &ConductorCluster) -> CheckResult<Vec<Absence>> {
+        if !self.tests_settings {
+            return Ok(Vec::new());
+        }
+        let [leader, waiting, stopping, handing_over] =
+            SETTINGS_ROLES.map(|role| self.server(cluster, role));
+        let (mut absences, of_waiting, (), ()) = tokio::try_join!(
+            test_leader(&leader, self.payload),
+            test_waiting_server(&waiting),
+            stopping.check_health_rules(),
+            handing_over.check_repeated_transfer(&stopping, self.payload)
+        )?;
+        absences.extend(of_waiting);
+        absences.extend(stopping.check_stop().await?);
+        Ok(absences)
+    }
 }
 
 async fn test_leader(server: &Server<'_>, payload: &[u8]) -> CheckResult<Vec<Absence>> {
     let mut absences = Vec::from_iter(server.check_bootstrap().await?);
     server.check_disabled_proxy().await?;
-    server.check_health_rules().await?;
-    server.check_tolerance().await?;
-    server.check_flashblocks_of_leader().await?;
+    server.check_failed_transfers().await?;
+    tokio::try_join!(
+        server.check_tolerance(),
+        server.check_flashblocks_of_leader()
+    )?;
     server.check_sequencer_control(payload).await?;
     absences.extend(server.check_repeated_bootstrap().await?);
     Ok(absences)
 }
 
-async fn test_waiting_server(server: &Server<'_>) -> CheckResult<()> {
+async fn test_waiting_server(server: &Server<'_>) -> CheckResult<Option<Absence>> {
     server.check_health_rules().await?;
     server.check_waiting().await?;
-    server.check_flashblocks_of_follower().await
+    server.check_flashblocks_of_follower().await?;
+    server.check_op_node_without_conductor().await
 }

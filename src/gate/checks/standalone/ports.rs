@@ -1,9 +1,16 @@
 //! Checks what the optional parts of a standalone server's ports serve: the proxy and flashblocks.
 
-use super::server::{FLASHBLOCKS_FLAG, NO_PROXY_FLAG, Server, WEBSOCKET_PORT};
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use super::server::{FLASHBLOCKS_FLAG, NO_PROXY_FLAG, Server};
 use crate::gate::checks::refusal::refusal_message;
 use crate::gate::checks::{CheckResult, fail};
 use crate::gate::poll_until;
+
+/// Time in which the stub ends one stream cleanly, and another one as in a crash.
+const TWO_STREAMS: Duration = Duration::from_secs(5);
 
 impl Server<'_> {
     /// Fails if the server, which leads, forwards a request although its proxy is disabled.
@@ -17,12 +24,13 @@ impl Server<'_> {
         Ok(())
     }
 
-    /// Checks that the server, which leads, relays flashblocks unchanged and in order. The stub has
-    /// ended several streams by now, so the server must have connected again.
+    /// Checks that the server, which leads, relays flashblocks unchanged and in order, after it has
+    /// had to connect to the stub again.
     pub(super) async fn check_flashblocks_of_leader(&self) -> CheckResult<()> {
         if !self.has_flag(FLASHBLOCKS_FLAG) {
             return Ok(());
         }
+        sleep(TWO_STREAMS).await;
         self.expect_relay("").await?;
         self.expect_relay(" to a second subscriber after the first has left")
             .await
@@ -59,8 +67,7 @@ impl Server<'_> {
 
     /// Returns the reason why a client does not get the stub's flashblocks, unless it does.
     async fn find_relay_fault(&self) -> CheckResult<Option<String>> {
-        let address = format!("{}:{WEBSOCKET_PORT}", self.id);
-        match self.stub()?.relays_flashblocks(&address).await {
+        match self.stub()?.relays_flashblocks(&self.relay_address()).await {
             Ok(true) => Ok(None),
             Ok(false) => Ok(Some("a client received none".to_owned())),
             Err(error) => match refusal_message(&error) {

@@ -1,0 +1,120 @@
+//! Decides which of upstream's fixes a release must have.
+//!
+//! A release must have the fixes of the version that it reports. A fork with an unknown version may
+//! be based on any release, so it must only keep the fixes of the old release of an upgrade.
+
+use crate::payload::{Fault, Release};
+
+/// The meaning of a bug in the tested release.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Requirement {
+    /// The table says that the release has the bug, so the test is skipped.
+    KnownBug,
+    /// The bug fails the check, because the release reports a version that has the fix.
+    FixedInVersion,
+    /// The bug fails the check, because the old release has the fix.
+    FixedInOldRelease,
+    /// The bug fails the check only if the old release passes the same test.
+    LikeOldRelease,
+    /// The bug is a note.
+    Optional,
+}
+
+/// The releases of a job, as far as the table lists them.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Releases {
+    Target(Option<Release>),
+    Upgrade {
+        old: Option<Release>,
+        new: Option<Release>,
+    },
+}
+
+impl Releases {
+    pub(super) fn requirement(self, fault: Fault) -> Requirement {
+        match self {
+            Releases::Target(Some(tested))
+            | Releases::Upgrade {
+                new: Some(tested), ..
+            } => {
+                if tested.has_fault(fault) {
+                    Requirement::KnownBug
+                } else if fault.is_fixed_in(&tested) {
+                    Requirement::FixedInVersion
+                } else {
+                    Requirement::Optional
+                }
+            }
+            Releases::Upgrade { old: Some(old), .. } if fault.is_fixed_in(&old) => {
+                Requirement::FixedInOldRelease
+            }
+            Releases::Upgrade { old: None, .. } => Requirement::LikeOldRelease,
+            Releases::Target(None) | Releases::Upgrade { .. } => Requirement::Optional,
+        }
+    }
+
+    /// Returns whether the checks must avoid `fault`, because some release may have it.
+    pub(super) fn need_workaround(self, fault: Fault) -> bool {
+        let releases = match self {
+            Releases::Target(release) => [release, release],
+            Releases::Upgrade { old, new } => [old, new],
+        };
+        !releases
+            .iter()
+            .all(|release| release.is_some_and(|release| fault.is_fixed_in(&release)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Parses a target or an upgrade, in which `fork` is an unknown version.
+    fn parse_releases(job: &str) -> Releases {
+        match job.split_once("..") {
+            Some((old, new)) => Releases::Upgrade {
+                old: Release::find(old),
+                new: Release::find(new),
+            },
+            None => Releases::Target(Release::find(job)),
+        }
+    }
+
+    #[test]
+    fn release_must_have_the_fixes_of_its_version_and_of_the_old_release() {
+        for (job, expected) in [
+            ("v0.9.3", Requirement::Optional),
+            ("v0.9.8", Requirement::KnownBug),
+            ("v0.9.9", Requirement::FixedInVersion),
+            ("fork", Requirement::Optional),
+            ("v0.9.4..v0.9.9", Requirement::FixedInVersion),
+            ("v0.9.9..v0.9.8", Requirement::KnownBug),
+            ("v0.9.9..v0.9.3", Requirement::Optional),
+            ("v0.9.9..fork", Requirement::FixedInOldRelease),
+            ("v0.9.8..fork", Requirement::Optional),
+            ("v0.9.3..fork", Requirement::Optional),
+            ("fork..fork", Requirement::LikeOldRelease),
+            ("fork..v0.9.8", Requirement::KnownBug),
+        ] {
+            let requirement = parse_releases(job).requirement(Fault::HaltsSingleVoter);
+            assert_eq!(requirement, expected, "{job}");
+        }
+    }
+
+    #[test]
+    fn workaround_ends_when_every_release_is_known_to_have_the_fix() {
+        for (job, expected) in [
+            ("v0.9.7", true),
+            ("v0.9.8", false),
+            ("fork", true),
+            ("v0.9.7..v0.9.9", true),
+            ("v0.9.8..v0.9.9", false),
+            ("v0.9.9..fork", true),
+        ] {
+            let releases = parse_releases(job);
+            let is_needed = releases.need_workaround(Fault::SnapshotNeedsBlock);
+            assert_eq!(is_needed, expected, "{job}");
+            assert!(releases.need_workaround(Fault::RelayPanicsAtShutdown));
+        }
+    }
+}
