@@ -1,6 +1,7 @@
 //! `explain FROM..TO` says what changes between two releases of op-conductor.
 
 use insta::assert_snapshot;
+use op_conductor_init::payload::Release;
 use serde_json::Value;
 
 use super::explain_text;
@@ -40,13 +41,14 @@ fn every_spelling_of_two_releases_has_the_same_answer() {
     for query in [
         "0.9.4..0.9.9",
         "v0.9.4...v0.9.9",
-        "v1.19.0..latest",
+        "v1.19.0..v0.9.9",
         "op-conductor/v0.9.4..example.org/op-conductor:v0.9.9",
         "v0.9.4 v0.9.9",
         "what changed between v0.9.4 and v0.9.9?",
     ] {
         assert_eq!(explain_json(query), expected, "{query}");
     }
+    assert_eq!(explain_json("v0.9.4..latest")["to"], Release::latest().name);
 }
 
 #[test]
