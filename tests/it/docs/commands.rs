@@ -239,8 +239,9 @@ fn documented_commands_behave_the_same_in_bash_and_zsh() {
     for path in user_documents() {
         let lines = shell_blocks(&fs::read_to_string(&path).unwrap());
         let path = path.display();
+        let redirections = lines.replace(">/dev/null", "");
         assert!(
-            !lines.contains(">/") && !lines.contains("> /"),
+            !redirections.contains(">/") && !redirections.contains("> /"),
             "{path}: this would write outside of the test"
         );
         if !lines.is_empty() {
