@@ -174,7 +174,7 @@ fn write_session_files(dir: &Path, lines: &str) {
         .split_whitespace()
         .filter(|argument| argument.ends_with(".sh"))
     {
-        let path = dir.join(script);
+        let path = dir.join(script.trim_start_matches('<'));
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         write_executable(path, "#!/bin/sh\necho \"[$0]\" $# >>calls\n");
     }
