@@ -165,6 +165,15 @@ impl Sequencer {
             .map_err(|_| Error::unexpected_response(&self.op_node.host, method, "a list", &result))
     }
 
+    /// Returns the number of streams of flashblocks that a stub has sent to their end.
+    pub(crate) async fn count_ended_streams(&self) -> Result<u64, Error> {
+        let method = "stub_endedStreams";
+        let result = self.op_node.control(method, &json!([])).await?;
+        result.as_u64().ok_or_else(|| {
+            Error::unexpected_response(&self.op_node.host, method, "a number", &result)
+        })
+    }
+
     /// Makes a stub fetch the Prometheus metrics at `address`, whose port is not published.
     pub(crate) async fn read_metrics(&self, address: &str) -> Result<String, Error> {
         let text = self

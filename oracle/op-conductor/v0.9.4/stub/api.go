@@ -103,6 +103,7 @@ func (stubAPI) ReadMetrics(address string) (string, error) {
 }
 
 func (stubAPI) ReadFlashblocks(address string) (bool, error) { return readFlashblocks(address) }
+func (stubAPI) EndedStreams() int64                          { return endedStreamCount.Load() }
 
 // StartSubscriber starts a lasting client of the WebSocket port at address, and returns at once.
 func (a stubAPI) StartSubscriber(address string) { go a.s.subscriber.run(address) }

@@ -1,16 +1,12 @@
 //! Checks what the optional parts of a standalone server's ports serve: the proxy and flashblocks.
 
-use std::time::Duration;
-
-use tokio::time::sleep;
-
 use super::server::{FLASHBLOCKS_FLAG, NO_PROXY_FLAG, Server};
 use crate::gate::checks::refusal::refusal_message;
 use crate::gate::checks::{CheckResult, fail};
 use crate::gate::poll_until;
 
-/// Time in which the stub ends one stream cleanly, and another one as in a crash.
-const TWO_STREAMS: Duration = Duration::from_secs(5);
+/// The stub ends one stream cleanly, and the next one as in a crash.
+const STREAM_COUNT: u64 = 2;
 
 impl Server<'_> {
     /// Fails if the server, which leads, forwards a request although its proxy is disabled.
@@ -30,7 +26,17 @@ impl Server<'_> {
         if !self.has_flag(FLASHBLOCKS_FLAG) {
             return Ok(());
         }
-        sleep(TWO_STREAMS).await;
+        let has_read_streams = poll_until(self.timeout, || async {
+            self.ensure_running().await?;
+            let count = self.stub()?.count_ended_streams().await?;
+            CheckResult::Ok((count >= STREAM_COUNT).then_some(()))
+        });
+        if has_read_streams.await?.is_none() {
+            return fail(format!(
+                "{} does not relay flashblocks: it has not read {STREAM_COUNT} streams of rollup-boost",
+                self.id
+            ));
+        }
         self.expect_relay("").await?;
         self.expect_relay(" to a second subscriber after the first has left")
             .await
