@@ -116,7 +116,7 @@ impl CheckContext<'_> {
     /// Starts the stopped servers, and keeps them paused until all of them report unhealthy. Returns
     /// the servers whose op-node refuses to sequence.
     ///
-    /// op-conductor counts as healthy until its first health check, so an early leader would act as
+    /// op-conductor acts as if healthy until its first health check, so an early leader would act as
     /// on a running chain. (op-conductor/conductor/service.go `NewOpConductor`)
     async fn start_unhealthy_servers(
         &mut self,
@@ -125,6 +125,11 @@ impl CheckContext<'_> {
         self.start_cluster(Profile::StartsPaused).await?;
         for id in &self.state.nodes {
             self.wait_until_unhealthy(id).await?;
+        }
+        // A release with the fix reports unhealthy from its start, so that proves no health check.
+        let release = self.new_program.release;
+        if !release.is_some_and(|release| release.has_fault(Fault::HealthyBeforeFirstCheck)) {
+            sleep(SETTLE_TIME).await;
         }
         // Only a leader can show that the pause keeps it from sequencing.
         let Some(leader) = self.poll(|| self.raft_leader()).await? else {
