@@ -83,6 +83,11 @@ impl CheckContext<'_> {
         // must fail here instead.
         if self.purpose == ClusterPurpose::General {
             self.use_profile(Profile::Checks).await?;
+        } else if self.release_of(&minority) == Side::Old {
+            // In the last mixture, each release starts on the other's snapshot, and both hold an election.
+            self.restart_with(Profile::FrequentSnapshots).await?;
+            self.expect_recovery("all servers restarted on their snapshots")
+                .await?;
         }
         Ok(format!(
             "{} and {} each sent a snapshot to the other",

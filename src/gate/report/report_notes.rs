@@ -88,7 +88,7 @@ impl TargetReport {
         });
         if has_used_snapshot_flags {
             notes.push(format!(
-                "only the checks of snapshots override Raft settings: {}",
+                "the cluster that tests snapshots overrides Raft settings: {}",
                 SNAPSHOT_FLAGS.join(" ")
             ));
         }
