@@ -61,6 +61,10 @@ var helpDefects = map[string]func(*release){
 	// These releases have the bugs of v0.9.4 under another version.
 	"reports-v0.9.9":          func(r *release) { r.replaceInHelp(`v0\.9\.4`, "v0.9.9") },
 	"reports-unknown-version": func(r *release) { r.replaceInHelp(`v0\.9\.4`, "fork") },
+	"reports-v0.9.8-and-renames-threshold": func(r *release) {
+		r.replaceInHelp(`(?s)v0\.9\.4(.*)snapshot-threshold`, "v0.9.8${1}snapshot-limit")
+		r.rejectFlags(`--raft\.snapshot-threshold`)
+	},
 	"reports-v0.3.0": func(r *release) {
 		r.replaceInHelp(`v0\.9\.4`, "v0.3.0")
 		// That release must resolve this name, and the test containers have no name server.

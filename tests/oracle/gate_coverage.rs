@@ -351,6 +351,21 @@ fn bugs_of_an_unknown_version_are_notes_unless_the_old_release_has_the_fixes() {
 }
 
 #[test]
+fn standalone_does_not_pass_if_a_required_fix_cannot_be_tested() {
+    let release = BrokenRelease::build("reports-v0.9.8-and-renames-threshold");
+    let args = [
+        "--target",
+        &release.image,
+        "--checks=standalone",
+        "--fail-on=warning",
+    ];
+    let report = Workspace::new(&["a"]).run_gate_json(&args, 1);
+    assert_eq!(checks_with_outcome(&report, "skipped"), ["standalone"]);
+    let doubt = "whether the release crashes at the first snapshot";
+    assert!(report.to_string().contains(doubt), "{report:#}");
+}
+
+#[test]
 fn a_moved_directory_is_named_and_leaves_the_result_inconclusive() {
     let release = BrokenRelease::build("moves-directory");
     let args = ["--target", &release.image, "--checks=none"];

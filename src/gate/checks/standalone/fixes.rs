@@ -30,9 +30,6 @@ const LASTING_SUBSCRIPTION_SECS: u64 = 35;
 const LATE_DISCONNECTION_SECS: u64 = 28;
 const SUBSCRIPTION_POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How often the files of a server are searched for its first snapshot, which is due after 1 s.
-const MAX_SNAPSHOT_SEARCHES: usize = 10;
-
 /// A test of one of upstream's fixes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum FixTest {
@@ -136,7 +133,8 @@ impl Server<'_> {
         // Raft takes no snapshot before the state machine has seen an entry. A resumed leader
         // writes a barrier. (op-conductor/consensus/raft.go `LatestUnsafePayload`)
         let response = self.call("conductor_resume").await;
-        for _ in 0..MAX_SNAPSHOT_SEARCHES {
+        let start = Instant::now();
+        while start.elapsed() < self.timeout {
             sleep(SETTLE_TIME).await;
             let has_snapshot = self.has_snapshot().await?;
             if self.has_exited().await? {

@@ -21,7 +21,7 @@
 //!   release is known to have the bugs.
 //!
 //! If the release lacks a flag that this check sets, or hides it from `--help`, the report names
-//! that flag as not tested.
+//! that flag as not tested. If a required fix cannot be tested, the check counts as skipped.
 
 mod fixes;
 mod handover;
@@ -40,10 +40,10 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use self::fixes::{FixResult, FixTest};
-use self::required_fixes::{Releases, Requirement};
+use self::required_fixes::{Releases, Requirement, find_later_release};
 use self::server::{Role, Server, untestable_flags};
 use super::capability::Absence;
-use super::{CheckContext, CheckError, CheckResult, UntestedCheck, excuse_host_fault, fail};
+use super::{CheckContext, CheckError, CheckResult, UntestedCheck, excuse_host_fault, fail, skip};
 use crate::gate::cluster::conductor_cluster::ConductorCluster;
 use crate::gate::cluster::conductor_image::ConductorImage;
 use crate::gate::docker::daemon_monitor::DaemonMonitor;
@@ -97,6 +97,14 @@ struct OldRelease {
     /// Its absences, if it has passed the tests of the settings.
     absences: Option<Vec<Absence>>,
     fixes: Vec<(FixTest, FixResult)>,
+}
+
+impl OldRelease {
+    /// Returns whether `test` has shown that the release has the bug, or that it has the fix.
+    fn has_completed(&self, test: FixTest) -> bool {
+        let mut fixes = self.fixes.iter();
+        fixes.any(|(run, result)| *run == test && !matches!(result, FixResult::Untested(_)))
+    }
 }
 
 /// The result of the check, before it is compared with what the release must have.
@@ -170,20 +178,46 @@ impl<'a> CheckContext<'a> {
             });
         }
 
+        let mut fixes = findings.fixes;
+        for test in FixTest::ALL {
+            let requirement = self.releases().requirement(test.fault());
+            if requirement.is_unconditional() && !test.can_run(self.new_program) {
+                fixes.push((test, FixResult::Untested(UNTESTABLE_FLAG_REASON)));
+            }
+        }
         let mut fix_count = 0;
         let mut failures = Vec::new();
-        for (test, result) in findings.fixes {
+        let mut doubts = Vec::new();
+        for (test, result) in fixes {
+            let question = format!("whether the release {}", test.fault().description());
+            let requirement = self.releases().requirement(test.fault());
             match result {
                 FixResult::Fixed => fix_count += 1,
-                FixResult::Bug(evidence) => failures.extend(self.record_bug(test, &evidence, &old)),
+                FixResult::Bug(evidence) => {
+                    failures.extend(self.record_bug(test, &evidence, &old));
+                    if requirement == Requirement::LikeOldRelease
+                        && test.can_run(self.old_program)
+                        && !old.has_completed(test)
+                    {
+                        doubts.push(format!(
+                            "{evidence}, and the same test of the old release had no result"
+                        ));
+                    }
+                }
+                FixResult::Untested(reason) if requirement.is_unconditional() => {
+                    doubts.push(format!("{question} is unknown, because {reason}"));
+                }
                 FixResult::Untested(reason) => self.not_tested.push(UntestedCheck {
-                    name: format!("whether the release {}", test.fault().description()),
+                    name: question,
                     reason: reason.to_owned(),
                 }),
             }
         }
         if !failures.is_empty() {
             return fail(failures.join("; "));
+        }
+        if !doubts.is_empty() {
+            return skip(doubts.join("; "));
         }
         let mut detail =
             "new servers follow the settings of their ports, their start and their health checks"
@@ -220,13 +254,14 @@ impl<'a> CheckContext<'a> {
     }
 
     fn releases(&self) -> Releases {
+        let [old, new] = [self.old_program, self.new_program].map(|program| {
+            let later_release = || find_later_release(program.version.as_deref()?);
+            program.release.or_else(later_release)
+        });
         if self.is_upgrade() {
-            Releases::Upgrade {
-                old: self.old_program.release,
-                new: self.new_program.release,
-            }
+            Releases::Upgrade { old, new }
         } else {
-            Releases::Target(self.new_program.release)
+            Releases::Target(new)
         }
     }
 }
@@ -262,7 +297,7 @@ impl Trial<'_> {
         monitor: &DaemonMonitor,
     ) -> CheckResult<OldRelease> {
         let mut old = OldRelease::default();
-        if !matches!(self.releases, Releases::Upgrade { old: None, .. }) {
+        if matches!(self.releases, Releases::Target(_)) || old_program.release.is_some() {
             return Ok(old);
         }
         if !findings.absences.is_empty() {

@@ -1,7 +1,8 @@
 //! Decides which of upstream's fixes a release must have.
 //!
-//! A release must have the fixes of the version that it reports. A fork with an unknown version may
-//! be based on any release, so it must only keep the fixes of the old release of an upgrade.
+//! A release must have the fixes of the version that it reports, and a version beyond the table must
+//! have all of them. A fork with an unknown version may be based on any release, so it must only keep
+//! the fixes of the old release of an upgrade.
 
 use crate::payload::{Fault, Release};
 
@@ -20,7 +21,7 @@ pub(super) enum Requirement {
     Optional,
 }
 
-/// The releases of a job, as far as the table lists them.
+/// The releases of a job, as far as their versions say which fixes they have.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Releases {
     Target(Option<Release>),
@@ -28,6 +29,23 @@ pub(super) enum Releases {
         old: Option<Release>,
         new: Option<Release>,
     },
+}
+
+impl Requirement {
+    /// Returns whether the release must have the fix, whatever a test of the old release shows.
+    pub(super) fn is_unconditional(self) -> bool {
+        matches!(
+            self,
+            Requirement::FixedInVersion | Requirement::FixedInOldRelease
+        )
+    }
+}
+
+/// Returns the release of `version` if it follows the last row of the table. A later tag of the Go
+/// module follows an earlier row, and may have that row's bugs.
+pub(super) fn find_later_release(version: &str) -> Option<Release> {
+    Release::find(version)
+        .filter(|release| release.is_later_than_known() && release.faults().is_empty())
 }
 
 impl Releases {
@@ -98,6 +116,18 @@ mod tests {
         ] {
             let requirement = parse_releases(job).requirement(Fault::HaltsSingleVoter);
             assert_eq!(requirement, expected, "{job}");
+        }
+    }
+
+    #[test]
+    fn version_beyond_the_table_must_have_every_fix() {
+        let later = find_later_release("v0.99.0");
+        for fault in [Fault::DropsSubscribers, Fault::SnapshotNeedsBlock] {
+            let requirement = Releases::Target(later).requirement(fault);
+            assert_eq!(requirement, Requirement::FixedInVersion);
+        }
+        for version in ["v0.0.1", "v0.2.7", "fork"] {
+            assert_eq!(find_later_release(version), None, "{version}");
         }
     }
 
