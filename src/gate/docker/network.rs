@@ -100,11 +100,17 @@ impl Network {
     }
 
     /// Removes the containers and the network.
+    ///
+    /// Docker can miscount the endpoints of a network, and then keeps it until the daemon restarts. That
+    /// is no error, because it says nothing about the run. (moby/moby issue 42119)
     pub async fn tear_down(mut self) -> Result<(), Error> {
         // A cancelled check may have left a request that the daemon is still working on.
         let pending_creations = lock(&self.pending_creations).clone();
         wait_until_created(&self.docker, &pending_creations).await;
-        remove_network_and_containers(&self.docker, &self.name).await?;
+        match remove_network_and_containers(&self.docker, &self.name).await {
+            Err(Error::Docker(error)) if error.to_string().contains("has active endpoints") => {}
+            result => result?,
+        }
         self.remove_on_drop = false;
         Ok(())
     }
@@ -161,5 +167,54 @@ async fn wait_until_created(docker: &Docker, names: &BTreeSet<String>) {
         {
             sleep(POLL_INTERVAL).await;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bollard::API_DEFAULT_VERSION;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// Tears down an empty network, which the daemon refuses to remove with `message`.
+    async fn tear_down_with_refusal(message: &'static str) -> Result<(), Error> {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("tcp://{}", listener.local_addr().unwrap());
+        tokio::spawn(async move {
+            while let Ok((mut connection, _)) = listener.accept().await {
+                let mut buffer = [0; 4096];
+                let len = connection.read(&mut buffer).await.unwrap();
+                let request = String::from_utf8_lossy(&buffer[..len]);
+                let (status, body) = if request.starts_with("DELETE") {
+                    ("403 Forbidden", format!(r#"{{"message":"{message}"}}"#))
+                } else if request.contains("/networks") {
+                    ("200 OK", r#"[{"Id":"1"}]"#.to_owned())
+                } else {
+                    ("200 OK", "[]".to_owned())
+                };
+                let response = format!("HTTP/1.1 {status}\r\nConnection: close\r\n\r\n{body}");
+                connection.write_all(response.as_bytes()).await.unwrap();
+            }
+        });
+        let network = Network {
+            name: "network".to_owned(),
+            docker: Docker::connect_with_http(&url, 60, API_DEFAULT_VERSION).unwrap(),
+            name_count: AtomicUsize::new(0),
+            pending_creations: Mutex::default(),
+            remove_on_drop: false,
+        };
+        network.tear_down().await
+    }
+
+    #[tokio::test]
+    async fn miscounted_endpoints_do_not_fail_a_run() {
+        let (miscounted, denied) = tokio::join!(
+            tear_down_with_refusal("network id 1 has active endpoints"),
+            tear_down_with_refusal("authorization denied")
+        );
+        miscounted.unwrap();
+        assert!(denied.unwrap_err().to_string().contains("denied"));
     }
 }
