@@ -107,7 +107,8 @@ pub(crate) enum FileError {
     NoContainer,
     #[error(
         "none of the file's {count} containers has an image or a program whose name is exactly \
-         op-conductor. For a Compose file with variables, pass the output of `docker compose config`. \
+         op-conductor; name its program in `command` (Kubernetes) or `entrypoint` (Compose). For a \
+         Compose file with variables, pass the output of `docker compose config`. \
          If op-conductor's service has a profile, that command needs --profile"
     )]
     NoConductor { count: usize },
