@@ -27,6 +27,8 @@ const LIST_KINDS: [ReleaseChangeKind; 5] = [
 pub(crate) enum RowKind {
     Breaking,
     Warning,
+    /// The new settings differ from the old ones.
+    Settings,
     /// A change that needs no acceptance, because upstream has made it or because it adds something.
     Routine(ReleaseChangeKind),
     Accepted,
@@ -42,6 +44,7 @@ impl RowKind {
         match self {
             RowKind::Breaking => "Breaking change",
             RowKind::Warning => "Warning",
+            RowKind::Settings => "Changed settings",
             RowKind::Routine(kind) => kind.label(),
             RowKind::Accepted => "Accepted change",
             RowKind::UnusedDefault => "Changed default",
@@ -90,7 +93,9 @@ impl ChangeRow {
             RowKind::Breaking | RowKind::Warning => true,
             RowKind::Routine(ReleaseChangeKind::FixedBug | ReleaseChangeKind::AddedFlag) => false,
             RowKind::Routine(_) => self.touches_settings || self.silences_alerts(),
-            RowKind::Accepted | RowKind::UnusedDefault | RowKind::Addition => false,
+            RowKind::Settings | RowKind::Accepted | RowKind::UnusedDefault | RowKind::Addition => {
+                false
+            }
         }
     }
 
@@ -109,6 +114,14 @@ impl TargetReport {
                 .iter()
                 .filter_map(|change| self.own_row(change)),
         );
+        if !self.setting_changes.is_empty() {
+            rows.push(ChangeRow {
+                kind: RowKind::Settings,
+                source: RowSource::ThisRun,
+                description: format!("{}.", self.setting_changes.join(", ")),
+                touches_settings: true,
+            });
+        }
         for kind in LIST_KINDS {
             rows.extend(self.list_rows(kind));
         }

@@ -308,6 +308,9 @@ pub struct TargetReport {
     /// The flags and variables that the user's settings give the tested release.
     #[serde(skip)]
     pub(super) setting_names: Vec<String>,
+    /// The differences between the old and the new settings of an upgrade.
+    #[serde(skip)]
+    pub(super) setting_changes: Vec<String>,
     /// The names that the user has accepted.
     #[serde(skip)]
     pub(super) accepted: AcceptedNames,
@@ -418,6 +421,7 @@ impl TargetReport {
             known_bugs: Vec::new(),
             has_conductor: job.initial_target().has_conductor(),
             setting_names: Vec::new(),
+            setting_changes: Vec::new(),
             accepted: AcceptedNames::default(),
             unmatched_names: Vec::new(),
             absent_capabilities: BTreeSet::new(),

@@ -434,6 +434,9 @@ impl Runner<'_> {
             report.setting_names = newest.names();
             report.rollup_config = newest.rollup.as_deref().map(RollupConfig::identify);
         }
+        if let [old, new] = self.settings {
+            report.setting_changes = new.describe_changes_since(old);
+        }
         for settings in self.settings {
             add_missing(&mut report.settings_files, settings.source.clone());
             add_missing(&mut report.changes, settings.accepted_untested.clone());

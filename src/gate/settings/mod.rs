@@ -351,6 +351,28 @@ impl Settings {
         in_file.chain(verbatim).collect()
     }
 
+    /// Names each option that some server gets differently than with the `old` settings, and says how.
+    /// The values are left out, because they may be secret.
+    pub(super) fn describe_changes_since(&self, old: &Settings) -> Vec<String> {
+        let mut changes = Vec::new();
+        for option in &self.options {
+            let name = &option.chosen.name;
+            match old.find_option(name) {
+                None => changes.push(format!("{name} is new")),
+                Some(before) if !option.has_same_values(before) => {
+                    changes.push(format!("{name} has another value"));
+                }
+                Some(_) => {}
+            }
+        }
+        for name in old.options.iter().map(|option| &option.chosen.name) {
+            if self.find_option(name).is_none() {
+                changes.push(format!("{name} is removed"));
+            }
+        }
+        changes
+    }
+
     /// Returns the settings of all servers, including those that others override.
     fn all_settings(&self) -> impl Iterator<Item = &Setting> {
         self.servers.iter().flat_map(|server| &server.settings)

@@ -21,6 +21,15 @@ pub(super) struct OptionSettings {
     pub overridden: Vec<Setting>,
 }
 
+impl OptionSettings {
+    /// Returns whether the servers get the same values, in the order of the file.
+    pub(super) fn has_same_values(&self, other: &OptionSettings) -> bool {
+        let mut pairs = self.effective.iter().zip(&other.effective);
+        self.effective.len() == other.effective.len()
+            && pairs.all(|(first, second)| have_same_value(first, second))
+    }
+}
+
 /// Returns the settings of each option, in the order of the file.
 pub(super) fn group_by_option(servers: &[Server]) -> Vec<OptionSettings> {
     let mut by_option: BTreeMap<String, OptionSettings> = BTreeMap::new();

@@ -905,3 +905,20 @@ fn metrics_are_hidden_only_by_a_setting_that_is_applied() {
         assert_eq!(selection.hides_metrics(), is_hidden, "{text}");
     }
 }
+
+#[test]
+fn changes_between_two_files_name_the_options_and_not_their_values() {
+    let old = parse_settings("--paused=true --raft.trailing-logs=10 --log.level=info");
+    let new = parse_settings(
+        "OP_CONDUCTOR_PAUSED=1\n--raft.trailing-logs=20\n--raft.snapshot-threshold=5",
+    );
+    assert_eq!(
+        new.describe_changes_since(&old),
+        [
+            "--raft.trailing-logs has another value",
+            "--raft.snapshot-threshold is new",
+            "--log.level is removed"
+        ]
+    );
+    assert_eq!(new.describe_changes_since(&new), [""; 0]);
+}

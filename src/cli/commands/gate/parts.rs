@@ -282,7 +282,7 @@ fn change_remarks(report: &TargetReport, changes: &[ChangeRow]) -> Vec<String> {
     if report.decisive_check().is_some() {
         remarks.push("The run ended early, so it may have missed changes.".to_owned());
     } else if !has_own_rows && report.has_conductor {
-        remarks.push("This run saw no change of a flag, a variable or a default.".to_owned());
+        remarks.push("Both releases list the same flags, variables and defaults.".to_owned());
     }
     match &report.known_changes {
         Some(known) => remarks.push(format!(
