@@ -15,7 +15,8 @@ impl TargetReport {
 
     /// Returns the [notes](Self::notes) without the changes that `is_omitted` selects.
     pub(crate) fn notes_except(&self, is_omitted: fn(&ChangeRow) -> bool) -> Vec<String> {
-        let mut notes = Vec::new();
+        // These come first, because GitHub shows only a few notes.
+        let mut notes = self.test_notes();
         for row in self.change_rows() {
             // The blockers and the warnings have these changes.
             if !matches!(row.kind, RowKind::Breaking | RowKind::Warning) && !is_omitted(&row) {
@@ -29,7 +30,6 @@ impl TargetReport {
             notes.push(format!("not tested: {item}"));
         }
         notes.extend(self.backup_use.iter().map(BackupUse::to_string));
-        notes.extend(self.test_notes());
         notes.extend(self.routine_notes());
         notes
     }
