@@ -148,6 +148,20 @@ fn settings_that_do_not_name_one_image_need_a_target() {
 }
 
 #[test]
+fn report_names_the_settings_that_differ_between_the_two_files() {
+    let flags = ["--sample", "--old-conductor-settings=old"];
+    let new = COMPOSE.replace(
+        "HEALTHCHECK_UNSAFE_INTERVAL: \"",
+        "HEALTHCHECK_UNSAFE_INTERVAL: \"9",
+    );
+    run_without_target(&new, &flags)
+        .expect_in_stdout("Changed settings")
+        .expect_in_stdout("OP_CONDUCTOR_HEALTHCHECK_UNSAFE_INTERVAL");
+    let unchanged = run_without_target(COMPOSE, &flags).stdout;
+    assert!(!unchanged.contains("Changed settings"), "{unchanged}");
+}
+
+#[test]
 fn old_settings_are_refused_without_an_upgrade() {
     run_gate_with(COMPOSE, &["--sample", "--old-conductor-settings=old"])
         .expect_exit(2)

@@ -56,13 +56,6 @@ fn each_release_gets_its_own_settings_in_the_image_that_they_name() {
             blocker,
             "{target:#}"
         );
-        assert_eq!(
-            target
-                .to_string()
-                .contains("changed settings: --raft.lease-timeout"),
-            [old, new].contains(&&invalid),
-            "{target:#}"
-        );
     }
 }
 
