@@ -126,7 +126,7 @@ impl CheckContext<'_> {
         for id in &self.state.nodes {
             self.wait_until_unhealthy(id).await?;
         }
-        // A release with the fix reports unhealthy from its start, so that proves no health check.
+        // Newer releases report unhealthy even before their first health check, so wait for that check.
         let release = self.new_program.release;
         if !release.is_some_and(|release| release.has_fault(Fault::HealthyBeforeFirstCheck)) {
             sleep(SETTLE_TIME).await;

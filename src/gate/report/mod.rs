@@ -264,7 +264,7 @@ pub struct TargetReport {
     /// The events of the second cluster that ran at the same time, if there was one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) second_timeline: Vec<TimelineEvent>,
-    /// The events of the third one.
+    /// The events of the third cluster that ran at the same time, if there was one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) third_timeline: Vec<TimelineEvent>,
     /// The beginnings of the checks on each cluster. A cluster can be ahead of the report, so a check

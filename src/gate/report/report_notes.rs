@@ -15,7 +15,7 @@ impl TargetReport {
 
     /// Returns the [notes](Self::notes) without the changes that `is_omitted` selects.
     pub(crate) fn notes_except(&self, is_omitted: fn(&ChangeRow) -> bool) -> Vec<String> {
-        // These come first, because GitHub shows only a few notes.
+        // The notes on what was tested come first, because GitHub shows only a few annotations.
         let mut notes = self.test_notes();
         for row in self.change_rows() {
             // The blockers and the warnings have these changes.

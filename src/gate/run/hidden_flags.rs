@@ -18,7 +18,7 @@ const UNDEFINED_FLAG: &str = "op-conductor-init.undefined";
 /// The number of containers that try a flag at the same time.
 const MAX_CONCURRENT_PROBES: usize = 4;
 
-/// What a program does with a flag that its help does not list.
+/// Whether a program accepts a flag that its help does not list.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Support {
     Hidden,

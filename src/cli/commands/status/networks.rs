@@ -32,7 +32,7 @@ pub(super) fn query_networks(
 
     let mut reports = Vec::new();
     for batch in networks.chunks(MAX_CONCURRENT_NETWORKS) {
-        // Each running check holds a reference to this, which is also released by a panic.
+        // The reference count tells how many checks are running. Unlike a counter, it also drops on a panic.
         let running_checks = Arc::new(());
         let results = map_concurrently(batch, |network| {
             let running_check = Arc::clone(&running_checks);

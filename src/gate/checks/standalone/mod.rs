@@ -73,7 +73,7 @@ struct Trial<'a> {
     fix_tests: &'a [FixTest],
 }
 
-/// What a release that has passed a [`Trial`] lacks.
+/// The missing capabilities and the results of the fix tests, for a release that has passed a [`Trial`].
 struct Findings {
     absences: Vec<Absence>,
     fixes: Vec<(FixTest, FixResult)>,
@@ -91,10 +91,10 @@ impl Findings {
     }
 }
 
-/// What the old release of an upgrade has shown, if the table does not list it.
+/// The test results of the old release of an upgrade. They are empty if the table lists that release.
 #[derive(Default)]
 struct OldRelease {
-    /// Its absences, if it has passed the tests of the settings.
+    /// The capabilities that the release lacks, if it has passed the tests of the settings.
     absences: Option<Vec<Absence>>,
     fixes: Vec<(FixTest, FixResult)>,
 }
