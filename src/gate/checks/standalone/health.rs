@@ -89,7 +89,7 @@ impl Server<'_> {
     pub(super) async fn wait_for_health(&self, expected: bool, failure: &str) -> CheckResult<()> {
         self.require(failure, || async {
             let is_healthy = self.cluster.is_healthy(self.id).await;
-            is_healthy.is_ok_and(|is_healthy| is_healthy == expected)
+            Ok(is_healthy.is_ok_and(|is_healthy| is_healthy == expected))
         })
         .await
     }

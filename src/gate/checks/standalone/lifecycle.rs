@@ -55,9 +55,8 @@ impl Server<'_> {
     pub(super) async fn wait_until_bootstrapped(&self) -> CheckResult<()> {
         self.check_rpc_port().await?;
         self.require("did not lead after --raft.bootstrap", || async {
-            self.call("conductor_leader")
-                .await
-                .is_ok_and(|result| result == true)
+            let response = self.call("conductor_leader").await;
+            Ok(response.is_ok_and(|result| result == true))
         })
         .await
     }
@@ -75,7 +74,7 @@ impl Server<'_> {
 
     pub(super) async fn check_rpc_port(&self) -> CheckResult<()> {
         self.require(&format!("did not serve --rpc.port={RPC_PORT}"), || async {
-            self.call("conductor_paused").await.is_ok()
+            Ok(self.call("conductor_paused").await.is_ok())
         })
         .await
     }
@@ -84,7 +83,7 @@ impl Server<'_> {
         let stub = self.stub()?;
         self.require(
             &format!("did not listen on --consensus.port={RAFT_PORT}"),
-            || async { stub.dial(&self.raft_address()).await.is_ok() },
+            || async { Ok(stub.dial(&self.raft_address()).await.is_ok()) },
         )
         .await
     }

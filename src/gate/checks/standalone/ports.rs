@@ -26,17 +26,13 @@ impl Server<'_> {
         if !self.has_flag(FLASHBLOCKS_FLAG) {
             return Ok(());
         }
-        let has_read_streams = poll_until(self.timeout, || async {
-            self.ensure_running().await?;
-            let count = self.stub()?.count_ended_streams().await?;
-            CheckResult::Ok((count >= STREAM_COUNT).then_some(()))
-        });
-        if has_read_streams.await?.is_none() {
-            return fail(format!(
-                "{} does not relay flashblocks: it has not read {STREAM_COUNT} streams of rollup-boost",
-                self.id
-            ));
-        }
+        let failure = format!(
+            "does not relay flashblocks: it has not read {STREAM_COUNT} streams of rollup-boost"
+        );
+        self.require(&failure, || async {
+            Ok(self.stub()?.count_ended_streams().await? >= STREAM_COUNT)
+        })
+        .await?;
         self.expect_relay("").await?;
         self.expect_relay(" to a second subscriber after the first has left")
             .await

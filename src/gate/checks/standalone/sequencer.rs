@@ -113,9 +113,8 @@ impl Server<'_> {
     ) -> CheckResult<()> {
         let stub = self.stub()?;
         self.require(failure, || async {
-            stub.is_active()
-                .await
-                .is_ok_and(|is_active| is_active == expected)
+            let is_active = stub.is_active().await;
+            Ok(is_active.is_ok_and(|is_active| is_active == expected))
         })
         .await
     }

@@ -268,10 +268,10 @@ impl Server<'_> {
         condition: impl Fn() -> F,
     ) -> CheckResult<()>
     where
-        F: Future<Output = bool>,
+        F: Future<Output = CheckResult<bool>>,
     {
         let result = poll_until(self.timeout, || async {
-            if condition().await {
+            if condition().await? {
                 return CheckResult::Ok(Some(()));
             }
             self.ensure_running().await?;
