@@ -152,6 +152,9 @@ pub enum Error {
         "the release has moved or removed {path}, the directory of {node}, so gate cannot read its state"
     )]
     DirectoryMissing { node: String, path: String },
+    /// The release must have one of upstream's fixes, but the test of that fix has no result.
+    #[error("{reason}; to test the release without that result, pass {accept_flag}")]
+    FixUntested { reason: String, accept_flag: String },
 }
 
 impl From<DockerError> for Error {

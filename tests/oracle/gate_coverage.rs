@@ -353,15 +353,16 @@ fn bugs_of_an_unknown_version_are_notes_unless_the_old_release_has_the_fixes() {
 #[test]
 fn standalone_does_not_pass_if_a_required_fix_cannot_be_tested() {
     let release = BrokenRelease::build("reports-v0.9.8-and-renames-threshold");
-    let args = [
-        "--target",
-        &release.image,
-        "--checks=standalone",
-        "--fail-on=warning",
-    ];
-    let report = Workspace::new(&["a"]).run_gate_json(&args, 1);
-    assert_eq!(checks_with_outcome(&report, "skipped"), ["standalone"]);
+    let workspace = Workspace::new(&["a"]);
+    let args = ["--target", &release.image, "--checks=standalone"];
     let doubt = "whether the release crashes at the first snapshot";
+    let accept_flag = "--accept=untested:fix/empty-snapshot";
+
+    let report = workspace.run_gate_json(&args, 2);
+    assert!(verdict(&report).contains(doubt), "{report:#}");
+    assert!(verdict(&report).contains(accept_flag), "{report:#}");
+
+    let report = workspace.run_gate_json(&[&args[..], &[accept_flag]].concat(), 0);
     assert!(report.to_string().contains(doubt), "{report:#}");
 }
 

@@ -68,9 +68,8 @@ impl Change {
 
     /// Returns whether this is something that was not tested, and not a difference of the release.
     pub(in crate::gate) fn is_gap_of_test(&self) -> bool {
-        let is_about_settings =
-            [ChangeKind::Setting, ChangeKind::Untested].contains(&self.name.kind());
-        is_about_settings || self.status == ChangeStatus::Unconfirmed
+        [ChangeKind::Setting, ChangeKind::Untested].contains(&self.name.kind())
+            || self.status == ChangeStatus::Unconfirmed
     }
 }
 

@@ -48,7 +48,8 @@ pub(super) struct Observations {
     pub tested: ObservedRelease,
     /// The names of the capabilities that the tested release lacks, and need not have.
     pub absent_capabilities: BTreeSet<&'static str>,
-    /// The absences that the user has accepted. Any other one fails its check, or needs no acceptance.
+    /// The missing capabilities and untested fixes that the user has accepted. Any other one ends its
+    /// check, or needs no acceptance.
     pub accepted_absences: Vec<Change>,
     /// The bugs that the tested release has shown, and may have.
     pub bugs: Vec<Fault>,

@@ -18,7 +18,8 @@ pub(in crate::gate) enum ChangeKind {
     Feature,
     /// A setting differs between the user's servers.
     Setting,
-    /// The settings file does not contain something that op-conductor may get.
+    /// The settings file does not contain something that op-conductor may get, or a required fix
+    /// cannot be tested.
     Untested,
     /// The user's settings rely on a variable or a flag that the tested release does not read.
     Unread,

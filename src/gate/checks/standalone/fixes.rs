@@ -68,6 +68,16 @@ impl FixTest {
         }
     }
 
+    /// Returns the part after `untested:` in the name that accepts a test without a result.
+    pub(super) fn accept_subject(self) -> &'static str {
+        match self {
+            FixTest::FirstHealthCheck => "fix/first-health-check",
+            FixTest::EmptySnapshot => "fix/empty-snapshot",
+            FixTest::SingleVoter => "fix/single-voter",
+            FixTest::Subscriber => "fix/subscribers",
+        }
+    }
+
     pub(super) fn role(self) -> Role {
         match self {
             FixTest::FirstHealthCheck | FixTest::EmptySnapshot => Role::Empty,
@@ -134,13 +144,15 @@ impl Server<'_> {
         // writes a barrier. (op-conductor/consensus/raft.go `LatestUnsafePayload`)
         let response = self.call("conductor_resume").await;
         let start = Instant::now();
+        // The copy of a running server's files can fail, so only the error of the last one counts.
+        let mut has_snapshot = Ok(false);
         while start.elapsed() < self.timeout {
             sleep(SETTLE_TIME).await;
-            let has_snapshot = self.has_snapshot().await?;
+            has_snapshot = self.has_snapshot().await;
             if self.has_exited().await? {
                 return self.describe_exit("exited before its first block").await;
             }
-            if !has_snapshot {
+            if !matches!(has_snapshot, Ok(true)) {
                 continue;
             }
             // Raft restores its snapshot before a release can refuse the bootstrap flag.
@@ -149,16 +161,15 @@ impl Server<'_> {
             }
             return Ok(FixResult::Fixed);
         }
+        has_snapshot?;
         self.expect_response(response).await?;
         Ok(FixResult::Untested("the release took no such snapshot"))
     }
 
     async fn has_snapshot(&self) -> CheckResult<bool> {
         let root = temp_dir("gate")?;
-        // A copy of a running server's files may be torn, so an error counts as no snapshot yet.
-        if self.cluster.copy_out(self.id, root.path()).await.is_err() {
-            return Ok(false);
-        }
+        self.cluster.copy_out(self.id, root.path()).await?;
+        // The copy may be torn, so an unreadable one counts as no snapshot yet.
         let node = read_state(&root.path().join(self.id));
         Ok(node.is_ok_and(|node| !node.snapshots.listed.is_empty()))
     }

@@ -21,7 +21,8 @@
 //!   release is known to have the bugs.
 //!
 //! If the release lacks a flag that this check sets, or hides it from `--help`, the report names
-//! that flag as not tested. If a required fix cannot be tested, the check counts as skipped.
+//! that flag as not tested. If a required fix cannot be tested, the result is inconclusive, unless
+//! the user accepts that.
 
 mod fixes;
 mod handover;
@@ -40,14 +41,15 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use self::fixes::{FixResult, FixTest};
-use self::required_fixes::{Releases, Requirement, find_later_release};
+use self::required_fixes::{Conclusion, Releases, Requirement, find_later_release};
 use self::server::{Role, Server, untestable_flags};
 use super::capability::Absence;
-use super::{CheckContext, CheckError, CheckResult, UntestedCheck, excuse_host_fault, fail, skip};
+use super::{CheckContext, CheckError, CheckResult, UntestedCheck, excuse_host_fault, fail};
 use crate::gate::cluster::conductor_cluster::ConductorCluster;
 use crate::gate::cluster::conductor_image::ConductorImage;
 use crate::gate::docker::daemon_monitor::DaemonMonitor;
 use crate::gate::docker::network::Network;
+use crate::gate::interface::{Change, ChangeKind, ChangeName};
 use crate::gate::{Error, lock};
 use crate::payload::Fault;
 
@@ -96,14 +98,14 @@ impl Findings {
 struct OldRelease {
     /// The capabilities that the release lacks, if it has passed the tests of the settings.
     absences: Option<Vec<Absence>>,
+    /// The results for the bugs of the new release, except where the old one lacks the test's flags.
     fixes: Vec<(FixTest, FixResult)>,
 }
 
 impl OldRelease {
-    /// Returns whether `test` has shown that the release has the bug, or that it has the fix.
-    fn has_completed(&self, test: FixTest) -> bool {
+    fn result(&self, test: FixTest) -> Option<&FixResult> {
         let mut fixes = self.fixes.iter();
-        fixes.any(|(run, result)| *run == test && !matches!(result, FixResult::Untested(_)))
+        fixes.find_map(|(run, result)| (*run == test).then_some(result))
     }
 }
 
@@ -178,47 +180,7 @@ impl<'a> CheckContext<'a> {
             });
         }
 
-        let mut fixes = findings.fixes;
-        for test in FixTest::ALL {
-            let requirement = self.releases().requirement(test.fault());
-            if requirement.is_unconditional() && !test.can_run(self.new_program) {
-                fixes.push((test, FixResult::Untested(UNTESTABLE_FLAG_REASON)));
-            }
-        }
-        let mut fix_count = 0;
-        let mut failures = Vec::new();
-        let mut doubts = Vec::new();
-        for (test, result) in fixes {
-            let question = format!("whether the release {}", test.fault().description());
-            let requirement = self.releases().requirement(test.fault());
-            match result {
-                FixResult::Fixed => fix_count += 1,
-                FixResult::Bug(evidence) => {
-                    failures.extend(self.record_bug(test, &evidence, &old));
-                    if requirement == Requirement::LikeOldRelease
-                        && test.can_run(self.old_program)
-                        && !old.has_completed(test)
-                    {
-                        doubts.push(format!(
-                            "{evidence}, and the same test of the old release had no result"
-                        ));
-                    }
-                }
-                FixResult::Untested(reason) if requirement.is_unconditional() => {
-                    doubts.push(format!("{question} is unknown, because {reason}"));
-                }
-                FixResult::Untested(reason) => self.not_tested.push(UntestedCheck {
-                    name: question,
-                    reason: reason.to_owned(),
-                }),
-            }
-        }
-        if !failures.is_empty() {
-            return fail(failures.join("; "));
-        }
-        if !doubts.is_empty() {
-            return skip(doubts.join("; "));
-        }
+        let fix_count = self.record_fixes(findings.fixes, &old)?;
         let mut detail =
             "new servers follow the settings of their ports, their start and their health checks"
                 .to_owned();
@@ -228,24 +190,62 @@ impl<'a> CheckContext<'a> {
         Ok(detail)
     }
 
-    /// Returns the failure for a bug that the release must not have. Any other bug becomes a note.
-    fn record_bug(&self, test: FixTest, evidence: &str, old: &OldRelease) -> Option<String> {
-        let fault = test.fault();
-        let owner = match self.releases().requirement(fault) {
-            Requirement::FixedInVersion => "the version that it reports",
-            Requirement::FixedInOldRelease => "the old release",
-            Requirement::LikeOldRelease if old.fixes.contains(&(test, FixResult::Fixed)) => {
-                "the old release"
+    /// Records the `results` of the fix tests, and returns the number of fixes that the release has
+    /// shown. It must have shown every required one, unless the user accepts that it is untested.
+    fn record_fixes(
+        &mut self,
+        mut results: Vec<(FixTest, FixResult)>,
+        old: &OldRelease,
+    ) -> CheckResult<usize> {
+        let releases = self.releases();
+        for test in FixTest::ALL {
+            let requirement = releases.requirement(test.fault());
+            if requirement.is_unconditional() && !test.can_run(self.new_program) {
+                let reason = "the release lacks a flag that the test needs";
+                results.push((test, FixResult::Untested(reason)));
             }
-            Requirement::LikeOldRelease | Requirement::Optional | Requirement::KnownBug => {
-                lock(self.observations).bugs.push(fault);
-                return None;
+        }
+
+        let mut fix_count = 0;
+        let mut failures = Vec::new();
+        let mut doubts = Vec::new();
+        let mut doubt_names = Vec::new();
+        for (test, result) in results {
+            let fault = test.fault();
+            let bug = format!("the release {}", fault.description());
+            match releases.requirement(fault).judge(result, old.result(test)) {
+                Conclusion::Fixed => fix_count += 1,
+                Conclusion::ToleratedBug => lock(self.observations).bugs.push(fault),
+                Conclusion::ForbiddenBug(reason) => failures.push(format!("{bug}, {reason}")),
+                Conclusion::ToleratedDoubt(reason) => self.not_tested.push(UntestedCheck {
+                    name: format!("whether {bug}"),
+                    reason: reason.to_owned(),
+                }),
+                Conclusion::ForbiddenDoubt(reason) => {
+                    let doubt =
+                        format!("the test for whether {bug} has no result, because {reason}");
+                    let name = ChangeName::new(ChangeKind::Untested, test.accept_subject());
+                    if self.accepted.contains(&name) {
+                        let change =
+                            Change::new(ChangeKind::Untested, test.accept_subject(), doubt);
+                        lock(self.observations).accepted_absences.push(change);
+                    } else {
+                        doubts.push(doubt);
+                        doubt_names.push(name);
+                    }
+                }
             }
-        };
-        Some(format!(
-            "the release {}, although {owner} has the fix ({evidence})",
-            fault.description()
-        ))
+        }
+        if !failures.is_empty() {
+            return fail(failures.join("; "));
+        }
+        if !doubts.is_empty() {
+            return Err(CheckError::Inconclusive(Error::FixUntested {
+                reason: doubts.join("; "),
+                accept_flag: self.accepted.flag_with(&doubt_names),
+            }));
+        }
+        Ok(fix_count)
     }
 
     /// Returns whether the checks must avoid `fault`, because a release of the job may have it.
@@ -324,9 +324,11 @@ impl Trial<'_> {
                 fix_tests: &fix_tests,
                 ..*self
             };
-            if let Some(findings) = trial.run_as_reference(monitor).await? {
-                old.fixes = findings.fixes;
-            }
+            let no_result = FixResult::Untested("its servers did not work");
+            old.fixes = match trial.run_as_reference(monitor).await? {
+                Some(findings) => findings.fixes,
+                None => Vec::from_iter(fix_tests.iter().map(|&test| (test, no_result.clone()))),
+            };
         }
         Ok(old)
     }

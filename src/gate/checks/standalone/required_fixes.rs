@@ -4,6 +4,7 @@
 //! have all of them. A fork with an unknown version may be based on any release, so it must only keep
 //! the fixes of the old release of an upgrade.
 
+use super::fixes::FixResult;
 use crate::payload::{Fault, Release};
 
 /// The meaning of a bug in the tested release.
@@ -19,6 +20,20 @@ pub(super) enum Requirement {
     LikeOldRelease,
     /// The bug is a note.
     Optional,
+}
+
+/// The meaning of a [`FixResult`] for the tested release.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Conclusion {
+    Fixed,
+    /// The release has the bug, and may have it.
+    ToleratedBug,
+    /// The release has the bug. This clause says why it must not, and gives the evidence.
+    ForbiddenBug(String),
+    /// The test has no result for this reason, and the release need not have the fix.
+    ToleratedDoubt(&'static str),
+    /// For this reason, it is unknown whether the release lacks a fix that it must have.
+    ForbiddenDoubt(String),
 }
 
 /// The releases of a job, as far as their versions say which fixes they have.
@@ -38,6 +53,34 @@ impl Requirement {
             self,
             Requirement::FixedInVersion | Requirement::FixedInOldRelease
         )
+    }
+
+    /// Returns the meaning of the tested release's `result`. `old_result` is that of the old release
+    /// of an upgrade, if it has run the same test.
+    pub(super) fn judge(self, result: FixResult, old_result: Option<&FixResult>) -> Conclusion {
+        let evidence = match result {
+            FixResult::Fixed => return Conclusion::Fixed,
+            FixResult::Untested(reason) if self.is_unconditional() => {
+                return Conclusion::ForbiddenDoubt(reason.to_owned());
+            }
+            FixResult::Untested(reason) => return Conclusion::ToleratedDoubt(reason),
+            FixResult::Bug(evidence) => evidence,
+        };
+        let owner = match (self, old_result) {
+            (Requirement::FixedInVersion, _) => "the version that it reports",
+            (Requirement::FixedInOldRelease, _)
+            | (Requirement::LikeOldRelease, Some(FixResult::Fixed)) => "the old release",
+            (Requirement::LikeOldRelease, Some(FixResult::Untested(reason))) => {
+                return Conclusion::ForbiddenDoubt(format!(
+                    "{evidence}, and the old release could not be compared ({reason})"
+                ));
+            }
+            (Requirement::LikeOldRelease, Some(FixResult::Bug(_)) | None)
+            | (Requirement::Optional | Requirement::KnownBug, _) => {
+                return Conclusion::ToleratedBug;
+            }
+        };
+        Conclusion::ForbiddenBug(format!("although {owner} has the fix ({evidence})"))
     }
 }
 
@@ -116,6 +159,41 @@ mod tests {
         ] {
             let requirement = parse_releases(job).requirement(Fault::HaltsSingleVoter);
             assert_eq!(requirement, expected, "{job}");
+        }
+    }
+
+    #[test]
+    fn only_a_fix_that_may_be_required_needs_evidence() {
+        use Conclusion::{ForbiddenBug, ForbiddenDoubt, ToleratedBug, ToleratedDoubt};
+        use Requirement::{FixedInOldRelease, FixedInVersion, LikeOldRelease, Optional};
+
+        let fixed = &FixResult::Fixed;
+        let bug = &FixResult::Bug("a exited".to_owned());
+        let untested = &FixResult::Untested("no flag");
+        let lost = |owner| ForbiddenBug(format!("although {owner} has the fix (a exited)"));
+        let doubt = |reason: &str| ForbiddenDoubt(reason.to_owned());
+        let uncompared = doubt("a exited, and the old release could not be compared (no flag)");
+        for (requirement, result, old_result, expected) in [
+            (FixedInVersion, fixed, None, Conclusion::Fixed),
+            (
+                FixedInVersion,
+                bug,
+                None,
+                lost("the version that it reports"),
+            ),
+            (FixedInVersion, untested, None, doubt("no flag")),
+            (FixedInOldRelease, bug, None, lost("the old release")),
+            (FixedInOldRelease, untested, None, doubt("no flag")),
+            (LikeOldRelease, bug, Some(fixed), lost("the old release")),
+            (LikeOldRelease, bug, Some(bug), ToleratedBug),
+            (LikeOldRelease, bug, Some(untested), uncompared),
+            (LikeOldRelease, bug, None, ToleratedBug),
+            (LikeOldRelease, untested, None, ToleratedDoubt("no flag")),
+            (Optional, bug, None, ToleratedBug),
+            (Optional, untested, None, ToleratedDoubt("no flag")),
+        ] {
+            let conclusion = requirement.judge(result.clone(), old_result);
+            assert_eq!(conclusion, expected, "{requirement:?}, {old_result:?}");
         }
     }
 
