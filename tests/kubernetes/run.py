@@ -50,6 +50,7 @@ def cluster_environment() -> dict[str, str]:
         "HOME": str(paths.STATE),
         "KUBECONFIG": str(paths.KUBECONFIG),
         "KUBERNETES_TEST_DIR": str(paths.WORK_DIR),
+        "PROGRAM": str(paths.PROGRAM),
         "PYTHONDONTWRITEBYTECODE": "1",
         "PYTHONUNBUFFERED": "1",
     }
