@@ -616,7 +616,7 @@ fn renamed_variable_of_the_settings_fails_the_release_until_it_is_accepted() {
     let parts = [
         "gate: FAILED",
         "** line 1",
-        accept,
+        &format!("pass {PARTIAL},unread:OP_CONDUCTOR_PAUSED"),
         "- **Date:** ",
         "- **State:** ",
         "| Breaking change | this run | line 1",
