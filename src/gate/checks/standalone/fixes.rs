@@ -144,7 +144,7 @@ impl Server<'_> {
         // writes a barrier. (op-conductor/consensus/raft.go `LatestUnsafePayload`)
         let response = self.call("conductor_resume").await;
         let start = Instant::now();
-        // The copy of a running server's files can fail, so only the error of the last one counts.
+        // Copying a running server's files can fail, so only the last attempt's error is returned.
         let mut has_snapshot = Ok(false);
         while start.elapsed() < self.timeout {
             sleep(SETTLE_TIME).await;

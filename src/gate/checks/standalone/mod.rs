@@ -213,7 +213,8 @@ impl<'a> CheckContext<'a> {
         for (test, result) in results {
             let fault = test.fault();
             let bug = format!("the release {}", fault.description());
-            match releases.requirement(fault).judge(result, old.result(test)) {
+            let requirement = releases.requirement(fault);
+            match requirement.evaluate(result, old.result(test)) {
                 Conclusion::Fixed => fix_count += 1,
                 Conclusion::ToleratedBug => lock(self.observations).bugs.push(fault),
                 Conclusion::ForbiddenBug(reason) => failures.push(format!("{bug}, {reason}")),

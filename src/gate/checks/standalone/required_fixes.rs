@@ -57,7 +57,7 @@ impl Requirement {
 
     /// Returns the meaning of the tested release's `result`. `old_result` is that of the old release
     /// of an upgrade, if it has run the same test.
-    pub(super) fn judge(self, result: FixResult, old_result: Option<&FixResult>) -> Conclusion {
+    pub(super) fn evaluate(self, result: FixResult, old_result: Option<&FixResult>) -> Conclusion {
         let evidence = match result {
             FixResult::Fixed => return Conclusion::Fixed,
             FixResult::Untested(reason) if self.is_unconditional() => {
@@ -192,7 +192,7 @@ mod tests {
             (Optional, bug, None, ToleratedBug),
             (Optional, untested, None, ToleratedDoubt("no flag")),
         ] {
-            let conclusion = requirement.judge(result.clone(), old_result);
+            let conclusion = requirement.evaluate(result.clone(), old_result);
             assert_eq!(conclusion, expected, "{requirement:?}, {old_result:?}");
         }
     }
