@@ -3,6 +3,10 @@
 //! A release must have the fixes of the version that it reports, and a version beyond the table must
 //! have all of them. A fork with an unknown version may be based on any release, so it must only keep
 //! the fixes of the old release of an upgrade.
+//!
+//! Between two forks, the old one is tested only for the bugs that the new one has shown. If a test of
+//! the new one has no result, the report only lists it as not tested. Its usual causes, a removed flag
+//! and a missing snapshot, fail other checks of the upgrade.
 
 use super::fixes::FixResult;
 use crate::payload::{Fault, Release};
