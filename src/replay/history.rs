@@ -144,14 +144,11 @@ impl History {
         Ok(())
     }
 
-    /// Returns whether the client is further than at the start of every recorded attempt. A client
-    /// that keeps losing the same blocks is not.
+    /// Returns whether the client is further than at the start of the previous attempt. Each crash
+    /// that takes it back therefore costs one attempt, however many blocks it has lost.
     fn has_progressed(&self, situation: &Situation) -> bool {
-        let time = situation.client_head.timestamp;
-        self.attempts
-            .iter()
-            .filter_map(|attempt| attempt.from)
-            .all(|from| time > from)
+        let previous_start = self.attempts.last().and_then(|attempt| attempt.from);
+        previous_start.is_none_or(|from| situation.client_head.timestamp > from)
     }
 
     /// Counts an attempt. This comes before the first post, which may be what crashes the host.

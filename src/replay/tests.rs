@@ -315,6 +315,26 @@ fn each_crash_back_to_the_same_block_costs_one_attempt() {
 }
 
 #[test]
+fn interrupted_replays_after_a_deeper_loss_cost_no_attempts() {
+    let mut history = History::default();
+    assert_eq!(attempt(&mut history, 40, 50), Ok(()));
+    for client in 1..50 {
+        assert_eq!(attempt(&mut history, client, 50), Ok(()), "{client}");
+    }
+}
+
+#[test]
+fn client_that_keeps_losing_the_same_blocks_exhausts_the_attempts() {
+    let mut history = History::default();
+    for _ in 0..5 {
+        for client in [4, 6, 8] {
+            assert_eq!(attempt(&mut history, client, 10), Ok(()));
+        }
+    }
+    assert_eq!(attempt(&mut history, 4, 10), Err(Obstacle::TooManyAttempts));
+}
+
+#[test]
 fn leader_that_has_not_imported_the_head_must_have_its_parent() {
     for (parent, expected) in [
         (block(8), Ok(Assurance::CatchUp)),
