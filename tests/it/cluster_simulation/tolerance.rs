@@ -24,6 +24,10 @@ impl Observation<'_> {
             world.transfer_kind = TransferKind::LongestLog;
             // A rare health check only delays a failover.
             world.health_interval_ms = 1_000;
+            // No response shows the leader's pause between two attempts to replicate.
+            for member in &mut world.clusters[0].members {
+                member.retry_at_ms = 0;
+            }
             // The next block brings Raft and the repaired servers up to date.
             world.advance(3_000);
             match find_fatal_failures(&world, u32::try_from(count).unwrap()) {

@@ -249,10 +249,10 @@ impl Attempt<'_> {
     fn is_target_unready(&self, world: &World, transfer: &Call) -> bool {
         // On a standby site, the new leader starts no sequencer, so only Raft must be ready.
         let voters = world.clusters[0].voters();
-        if voters
-            .iter()
-            .all(|&voter| is_paused(world, voter) && !world.is_producing(voter))
-        {
+        if voters.iter().all(|&voter| {
+            let is_down = world.liveness(Process::Conductor(voter)) != Liveness::Running;
+            (is_down || is_paused(world, voter)) && !world.is_producing(voter)
+        }) {
             return false;
         }
         let first_leader = self.history.first().clusters[0].leader;
