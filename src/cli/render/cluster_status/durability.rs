@@ -15,7 +15,7 @@ use crate::status::durability::{WatcherState, WatcherStatus};
 use crate::status::problem::Age;
 
 const DISPLACED_LOG_WARNING: &str = "changes of leader can push the execution clients' lost blocks \
-    out of the Raft logs in as little as 2.5 minutes, and no watcher is seen to save them. Act now, \
+    out of the Raft logs in as little as 90 seconds, and no watcher is seen to save them. Act now, \
     or pause every op-conductor, run `replay`, and resume them.";
 
 fn needs_operator(report: &ClusterReport, watcher: &WatcherStatus) -> Option<bool> {
